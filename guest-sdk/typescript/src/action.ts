@@ -2,7 +2,7 @@
 
 import { type Answer, type Command, type Conclusion, NONE } from "./contract.js";
 import { ActionContext, CommandContext } from "./context.js";
-import { Loop, loop, type Steps, watchRaces } from "./loop.js";
+import { Loop, loop, type Progress, type Steps, watchRaces } from "./loop.js";
 import { Task } from "./loop/task.js";
 import type { MessageType, Method } from "./protobuf/types.js";
 import { Code, decodeRequest, Rejection, toRecord } from "./rejection.js";
@@ -42,6 +42,12 @@ export class Requests<T extends object> implements AsyncIterable<T> {
   }
 }
 
+/** The end of a handler, which the callbacks of its promise note for the loop. */
+interface Ending extends Progress {
+  answer?: Conclusion["answer"];
+  crash?: unknown;
+}
+
 /** How many causes of an error are searched for the failure of a request. */
 const CAUSES_MAX = 8;
 
@@ -49,30 +55,23 @@ const CAUSES_MAX = 8;
 export function* handleCall(running: Loop, type: ActionType, handlers: any, command: Command): Steps<Conclusion> {
   const { handler } = type;
   const context = handler ? handler.contextOf(command) : ActionContext.of(command);
-  let answer: Conclusion["answer"] | undefined;
-  let crash: { error: unknown } | undefined;
-  const ended = handler ? handler.respond(context, command, running) : answered(type, handlers, context, command, running);
-  ended.then(
-    (val) => (answer = { tag: "ok", val }),
-    (error: unknown) => {
-      const rejection = rejectionOf(error, running);
-      if (rejection) answer = { tag: "err", val: toRecord(rejection) };
-      else crash = { error };
-    },
-  );
+  const ending: Ending = { state: "running" };
+  begin(type, handlers, context, command, running, ending);
   try {
     yield;
-    if (!answer || running.isBusy) {
-      const beforeWait = handler && ((): void => handler.sendEffects(context, running));
-      yield* running.run(() => (crash ? "crashed" : !answer ? "running" : answer.tag === "ok" ? "succeeded" : "rejected"), beforeWait);
+    while (running.goesOn(ending)) {
+      handler?.sendEffects(context, running);
+      running.waited(yield running.timeout());
+      yield;
+      if (running.timers?.hasDue) yield* running.ring(running.timers, ending);
     }
-    if (crash) throw withHint(crash.error, running);
+    if (ending.state === "crashed") throw withHint(ending.crash, running);
   } catch (error) {
     if (handler) yield* handler.saveEffects(context, running);
     throw error;
   }
-  if (handler && answer!.tag === "ok" && running.isBusy) handler.reportLeftWork(command, running);
-  return { answer: answer!, effects: CommandContext.effects(context) };
+  if (handler && ending.state === "succeeded" && running.isBusy) handler.reportLeftWork(command, running);
+  return { answer: ending.answer!, effects: CommandContext.effects(context) };
 }
 
 /** Code that takes a promise for its result fails with words like "not a function". */
@@ -93,13 +92,41 @@ function rejectionOf(error: unknown, running: Loop): Rejection | undefined {
   return undefined;
 }
 
-async function answered(type: ActionType, handlers: any, context: ActionContext, command: Command, running: Loop): Promise<Answer> {
-  const method = type.methods.get(command.method);
-  if (!method) throw new Rejection(Code.Unimplemented, `${type.service} has no method ${command.method}`);
-  const { handler, request, response, streamsRequest, streamsResponse } = method;
-  const message = streamsRequest ? new Requests(request) : decodeRequest(request, command.payload);
-  const reply = handlers[handler](context, message);
-  if (!streamsResponse) return answerOf(handler, response, await reply);
+/** Runs the handler until it first waits. */
+function begin(type: ActionType, handlers: any, context: ActionContext, command: Command, running: Loop, ending: Ending): void {
+  let unary: Method | undefined;
+  const fail = (error: unknown): void => {
+    const rejection = rejectionOf(error, running);
+    if (rejection) ending.answer = { tag: "err", val: toRecord(rejection) };
+    else ending.crash = error;
+    ending.state = rejection ? "rejected" : "crashed";
+  };
+  const succeed = (result: unknown): void => {
+    try {
+      ending.answer = { tag: "ok", val: unary ? answerOf(unary.handler, unary.response, result) : (result as Answer) };
+      ending.state = "succeeded";
+    } catch (error) {
+      fail(error);
+    }
+  };
+  if (type.handler) {
+    type.handler.respond(context, command, running).then(succeed, fail);
+    return;
+  }
+  try {
+    const method = type.methods.get(command.method);
+    if (!method) throw new Rejection(Code.Unimplemented, `${type.service} has no method ${command.method}`);
+    const message = method.streamsRequest ? new Requests(method.request) : decodeRequest(method.request, command.payload);
+    const reply = handlers[method.handler](context, message);
+    if (!method.streamsResponse) unary = method;
+    const ended = unary ? Promise.resolve(reply) : streamed(method, reply, context, running);
+    ended.then(succeed, fail);
+  } catch (error) {
+    fail(error);
+  }
+}
+
+async function streamed({ handler, response }: Method, reply: any, context: ActionContext, running: Loop): Promise<Answer> {
   if (!reply?.[Symbol.asyncIterator] && !reply?.[Symbol.iterator]) {
     throw new TypeError(`${handler} streams its answer, so it has to be a generator: async *${handler}(ctx, ..) { yield .. }`);
   }

@@ -1,12 +1,16 @@
 // The event loop of one call of an action. The engine and the test kit each drive it in their own way.
 //
+// Most calls await a few tasks, and have no timer. In an interpreter every collection, closure and generator takes
+// about as long as such a handler's own code, so a loop begins empty, and makes each part at its first use.
+//
 // If an HTTP handler responds while a read of the request's body or a `setTimeout` is pending, the log says so. It does
 // not mention a timer with `unref()`, or a timer that was pending when a race began.
 
-import type { Finished } from "./contract.js";
+import type { Call } from "./call.js";
+import type { Finished, Target } from "./contract.js";
 import { type Host, host } from "./host.js";
-import { failureOf, Task } from "./loop/task.js";
-import { type Alarm, Alarms } from "./loop/timers.js";
+import { Task } from "./loop/task.js";
+import { type Alarm, type Alarms, Timers } from "./loop/timers.js";
 import { Code, Rejection } from "./rejection.js";
 
 /**
@@ -16,13 +20,18 @@ import { Code, Rejection } from "./rejection.js";
 export type Steps<T> = Generator<number | undefined, T, Finished | null | undefined>;
 export const STUCK = -1;
 
+/** How far the handler of a call has come. */
+export interface Progress {
+  state: "running" | "succeeded" | "rejected" | "crashed";
+}
+
 /** The host ends this sleep at the caller's deadline. */
 const FOREVER = 2n ** 63n;
 /** It ends this one also when the client goes away. */
 export const UNTIL_GONE = FOREVER + 1n;
-const WAIT_MS_MAX = 2 ** 31;
 /** Further calls and requests of the context wait here, far below the limit of the host, which runs fewer at once anyway. */
 const HANDED_OVER_MAX = 1024;
+const EMPTY: readonly never[] = [];
 
 /** The loop of the running action. `what` names the function that needs it. */
 export function loop(what: string): Loop {
@@ -32,32 +41,58 @@ export function loop(what: string): Loop {
 }
 
 export class Loop {
-  readonly alarms = new Alarms();
-  readonly immediates = new Set<() => void>();
-  /** The failures of streamed requests, and that of the signal. They reject the call even as the cause of another error. */
-  readonly failures = new WeakSet<object>();
-  /** All that have not ended, sleeps included. */
-  private readonly tasks = new Set<Task>();
-  private readonly byNumber = new Map<number, Task>();
-  private readonly queued = new Set<() => void>();
-  private readonly sleeps = new Map<Task, Alarm>();
+  /** Undefined until the call sets a timer or an immediate, or sleeps. */
+  timers: Timers | undefined;
+  private failures_: WeakSet<object> | undefined;
+  /** A call that is the only task. It is in no collection until something asks for `tasks`. */
+  private lone: Task | undefined;
+  private tasks_: Set<Task> | undefined;
+  private byNumber: Map<number, Task> | undefined;
+  private queued: Set<() => void> | undefined;
+  private sleeps: Map<Task, Alarm> | undefined;
+  /** The short timers and the immediates that were pending when the handler ended. */
+  private lastTurns: Set<unknown> | undefined;
   /** The last call or request of the context, and the last one whose promise was dropped. */
   private last: Task | undefined;
   private dropped: Task | undefined;
   /** Whether the code that runs now is the continuation of a task that was overtaken. */
-  private isAside = false;
+  private isAside: boolean | undefined;
   private deadline: Task | undefined;
   private gone: unknown;
   private watch: { task: Task; signal: AbortSignal } | undefined;
-  /** The host's wait has shown that the time is at least this. */
-  private floor = 0;
-  private isClosed = false;
-  private hasCutOff = false;
+  private isClosed: boolean | undefined;
+  private hasCutOff: boolean | undefined;
 
   constructor(readonly host: Host) {}
 
+  get alarms(): Alarms {
+    return (this.timers ??= new Timers(this.host)).alarms;
+  }
+
+  get immediates(): Set<() => void> {
+    return (this.timers ??= new Timers(this.host)).immediates;
+  }
+
+  /** The failures of streamed requests, and that of the signal. They reject the call even as the cause of another error. */
+  get failures(): WeakSet<object> {
+    return (this.failures_ ??= new WeakSet());
+  }
+
+  /** All that have not ended, sleeps included. */
+  private get tasks(): Set<Task> {
+    if (this.tasks_) return this.tasks_;
+    this.tasks_ = new Set();
+    if (this.lone) {
+      this.tasks_.add(this.lone);
+      this.byNumber = new Map([[this.lone.number, this.lone]]);
+      this.last = this.lone;
+      this.lone = undefined;
+    }
+    return this.tasks_;
+  }
+
   now(): number {
-    return Math.max(this.host.now(), this.floor);
+    return (this.timers ?? this.host).now();
   }
 
   /** `begin` starts a task of the host. */
@@ -68,50 +103,66 @@ export class Loop {
 
   /** The same, after the calls and requests whose promises were dropped: code that ignores them can only mean them to happen in order. */
   startInOrder<T>(task: Task<T>, begin: () => number): Task<T> {
-    if (this.last?.isDropped) this.dropped = this.last;
-    this.last = task;
     if (!this.add(task)) return task;
-    if (!this.dropped && this.queued.size === 0 && this.byNumber.size < HANDED_OVER_MAX) {
+    if (this.last?.isDropped(this.host)) this.dropped = this.last;
+    this.last = task;
+    if (!this.dropped && !this.queued?.size && (this.byNumber?.size ?? 0) < HANDED_OVER_MAX) {
       this.begin(task, begin);
-      return task;
+    } else {
+      this.enqueue(task, begin);
     }
-    const queue = (): void => void this.queued.add(() => this.begin(task, begin));
-    if (this.dropped && this.tasks.has(this.dropped)) (this.dropped.followers ??= []).push(queue);
-    else queue();
-    this.handOver();
     return task;
   }
 
+  private enqueue(task: Task, begin: () => number): void {
+    const queue = (): void => void (this.queued ??= new Set()).add(() => this.begin(task, begin));
+    if (this.dropped && this.has(this.dropped)) (this.dropped.followers ??= []).push(queue);
+    else queue();
+    this.handOver();
+  }
+
   private handOver(): void {
-    if (this.queued.size === 0) return;
+    if (!this.queued) return;
     for (const begin of this.queued) {
-      if (this.byNumber.size >= HANDED_OVER_MAX) return;
+      if ((this.byNumber?.size ?? 0) >= HANDED_OVER_MAX) return;
       this.queued.delete(begin);
       begin();
     }
   }
 
-  /** A call or a request of the context. `read` makes its result. */
+  /** A call of the context. The host gets `target`, which may wrap the call. */
+  call<R extends object>(call: Call<R>, target: Target): Promise<R> {
+    const task = new Task<R>("always", call, true);
+    if (this.lone || this.tasks_ || this.isClosed) return this.startInOrder(task, () => this.host.startCall(target)).promise;
+    try {
+      task.number = this.host.startCall(target);
+      this.lone = task;
+    } catch (error) {
+      task.settle({ task: 0, error });
+    }
+    return task.promise;
+  }
+
+  /** A request of the context. `read` makes its result. */
   perform<T, R>(what: string, begin: () => number, read: (value: T) => R): Promise<R> {
-    const task = this.startInOrder(new Task<T>("always", what), begin);
-    task.isAwaited = false;
-    return task.watched(task.promise.then(read));
+    const task = new Task<R>("always", what, true);
+    task.read = read;
+    return this.startInOrder(task, begin).promise;
   }
 
   /** Sleeps are alarms, so they end in the order of their times however busy the machine is. */
   sleep(milliseconds: number): Promise<void> {
     if (this.gone) return Promise.reject(this.gone);
-    const task = new Task<void>("if-wanted");
+    const task = new Task<void>("if-wanted", undefined, true);
     if (!this.add(task)) return task.promise;
     const alarm = { due: this.now() + milliseconds, ring: () => this.end(task, { task: 0 }) };
     this.alarms.add(alarm);
-    this.sleeps.set(task, alarm);
+    (this.sleeps ??= new Map()).set(task, alarm);
     if (!this.deadline) {
       this.deadline = this.start(new Task("never"), () => this.host.startSleep(FOREVER));
       this.deadline.promise.catch((error: unknown) => this.endSleeps(error));
     }
-    task.isAwaited = false;
-    return task.watched(task.promise);
+    return task.promise;
   }
 
   /** The host watches the client from the first use on. The build provides the two globals if any code reads a `signal`. */
@@ -128,7 +179,7 @@ export class Loop {
 
   cancel(task: Task, reason: unknown): void {
     if (!this.tasks.delete(task)) return;
-    if (this.byNumber.delete(task.number)) this.host.cancelTask(task.number);
+    if (this.byNumber?.delete(task.number)) this.host.cancelTask(task.number);
     task.reject(reason);
     this.handOver();
   }
@@ -137,7 +188,7 @@ export class Loop {
   overtake(how: NonNullable<Task["overtaken"]>, racers?: ReadonlySet<unknown>): void {
     for (const task of this.tasks) {
       if (task.isAwaited && task.overtaken !== "by-race") task.overtaken = how;
-      if (racers && task.derived) task.hasRaced ||= racers.has(task.derived) || racers.has(task.handle?.deref());
+      if (racers && task.derived) task.hasRaced ||= racers.has(task.derived) || racers.has(task.caught ?? task.promise);
     }
   }
 
@@ -154,57 +205,68 @@ export class Loop {
     return !this.isClosed;
   }
 
-  /** Runs until the handler has ended, and then until nothing holds the response back. */
-  *run(state: () => "running" | "succeeded" | "rejected" | "crashed", beforeWait?: () => void): Steps<void> {
-    let lastTurns: Set<unknown> | undefined;
-    const goesOn = (): boolean => {
-      const now = state();
-      if (now === "running" || now === "crashed") return now === "running";
-      if (!this.isBusy) return false;
-      lastTurns ??= new Set([...this.immediates, ...this.alarms.sorted.filter((alarm) => alarm.isShort)]);
-      for (const turn of lastTurns) {
-        if (this.immediates.has(turn as () => void) || this.alarms.sorted.includes(turn as Alarm)) return true;
-        lastTurns.delete(turn);
-      }
-      for (const { holds, overtaken, isAwaited } of this.tasks) {
-        if (overtaken === "by-race" || (overtaken && isAwaited)) continue;
-        if (holds === "always" || (holds === "if-wanted" && isAwaited && now === "succeeded")) return true;
-      }
-      return false;
-    };
-    while (goesOn()) {
-      beforeWait?.();
-      const first = this.alarms.sorted[0]?.due;
-      const timeout = this.immediates.size > 0 ? 0 : first === undefined ? Infinity : Math.min(Math.max(0, Math.ceil(first - this.now())), WAIT_MS_MAX);
-      const isStuck = timeout === Infinity && this.byNumber.size === (this.deadline && this.tasks.has(this.deadline) ? 1 : 0);
-      const finished = yield isStuck ? STUCK : timeout;
-      if (finished === null && timeout > 0 && timeout < WAIT_MS_MAX) this.floor = first!;
-      const task = finished && this.byNumber.get(finished.task);
+  /** The loop runs until the handler has ended, and then until nothing holds the response back. */
+  goesOn({ state }: Progress): boolean {
+    return state === "running" || (state !== "crashed" && this.isBusy && this.holdsBack(state === "succeeded"));
+  }
+
+  private holdsBack(hasSucceeded: boolean): boolean {
+    const { immediates, alarms } = this;
+    this.lastTurns ??= new Set([...immediates, ...alarms.sorted.filter((alarm) => alarm.isShort)]);
+    for (const turn of this.lastTurns) {
+      if (immediates.has(turn as () => void) || alarms.sorted.includes(turn as Alarm)) return true;
+      this.lastTurns.delete(turn);
+    }
+    for (const { holds, overtaken, isAwaited } of this.tasks) {
+      if (overtaken === "by-race" || (overtaken && isAwaited)) continue;
+      if (holds === "always" || (holds === "if-wanted" && isAwaited && hasSucceeded)) return true;
+    }
+    return false;
+  }
+
+  /** Begins a turn: the step that waits for the host. */
+  timeout(): number {
+    const timeout = this.timers?.timeout();
+    if (timeout !== undefined) return timeout;
+    if (this.lone) return Infinity;
+    const endless = this.deadline && this.has(this.deadline) ? 1 : 0;
+    return (this.byNumber?.size ?? 0) === endless ? STUCK : Infinity;
+  }
+
+  /** Takes the result of the wait. The jobs of promises come next. */
+  waited(finished: Finished | null | undefined): void {
+    const { lone } = this;
+    if (lone && lone.number === finished?.task) {
+      this.lone = undefined;
+      lone.settle(finished);
+    } else if (finished) {
+      const task = this.byNumber?.get(finished.task);
       if (task) this.end(task, finished);
-      // Only what is there now, so that neither timers nor immediates keep the host's tasks waiting.
-      const due = first === undefined ? [] : this.alarms.sorted.slice(0, this.alarms.after(this.now()));
+    }
+    this.timers?.waited(finished === null);
+  }
+
+  /** Ends a turn. Only what is there now runs, so that neither timers nor immediates keep the host's tasks waiting. */
+  *ring({ immediates, alarms, due }: Timers, progress: Progress): Steps<void> {
+    for (const immediate of [...immediates]) {
+      if (!this.goesOn(progress)) return;
+      if (!immediates.delete(immediate)) continue;
+      this.isAside = false;
+      immediate();
       yield;
-      if (this.immediates.size + due.length === 0) continue;
-      for (const immediate of [...this.immediates]) {
-        if (!goesOn()) return;
-        if (!this.immediates.delete(immediate)) continue;
-        this.isAside = false;
-        immediate();
-        yield;
-      }
-      for (const alarm of due) {
-        if (!goesOn()) return;
-        if (this.alarms.sorted[0] !== alarm) continue;
-        this.alarms.sorted.shift();
-        this.isAside = false;
-        alarm.ring();
-        yield;
-      }
+    }
+    for (const alarm of due) {
+      if (!this.goesOn(progress)) return;
+      if (alarms.sorted[0] !== alarm) continue;
+      alarms.sorted.shift();
+      this.isAside = false;
+      alarm.ring();
+      yield;
     }
   }
 
   get isBusy(): boolean {
-    return this.tasks.size + this.immediates.size + this.alarms.sorted.length > 0;
+    return !!this.lone || !!this.tasks_?.size || !!this.timers?.hasPending;
   }
 
   /** After `close`: code still waits for something, and may hold a lock, a place in a queue or a cached promise. */
@@ -216,13 +278,13 @@ export class Loop {
    * Rejects the calls, requests and reads that are left, so that their code can clean up. What the code starts
    * from now on never ends. Returns the names of those whose loss may be a surprise. A test runner would take the rejections for failures.
    */
-  close(rejects = true): string[] {
+  close(rejects = true): readonly string[] {
     this.isClosed = true;
-    if (this.tasks.size === 0) return [];
-    const left = [...this.tasks].filter((task) => task !== this.deadline && task !== this.watch?.task && !this.sleeps.has(task));
+    if (!this.lone && !this.tasks_?.size) return EMPTY;
+    const left = [...this.tasks].filter((task) => task !== this.deadline && task !== this.watch?.task && !this.sleeps?.has(task));
     for (const task of rejects ? left : []) task.reject(new Rejection(Code.Cancelled, "the action has ended"));
     this.tasks.clear();
-    const sleeps = [...this.sleeps.keys()].some(({ isAwaited, hasRaced }) => isAwaited && !hasRaced);
+    const sleeps = [...(this.sleeps?.keys() ?? EMPTY)].some(({ isAwaited, hasRaced }) => isAwaited && !hasRaced);
     this.hasCutOff = sleeps || left.length > 0;
     const names = left.flatMap(({ what, hasRaced }) => (hasRaced ? [] : (what ?? [])));
     return sleeps ? [...names, "the code after a ctx.sleep"] : names;
@@ -237,7 +299,8 @@ export class Loop {
 
   private begin(task: Task, begin: () => number): void {
     try {
-      this.byNumber.set((task.number = begin()), task);
+      task.number = begin();
+      (this.byNumber ??= new Map()).set(task.number, task);
     } catch (error) {
       this.settle(task, { task: 0, error });
     }
@@ -246,21 +309,20 @@ export class Loop {
   private end(task: Task, finished: Finished): void {
     this.isAside = task.overtaken !== undefined;
     this.settle(task, finished);
-    this.handOver();
+    if (this.queued) this.handOver();
   }
 
   private settle(task: Task, finished: Finished): void {
     this.tasks.delete(task);
-    this.sleeps.delete(task);
-    this.byNumber.delete(task.number);
-    if ("error" in finished) task.reject(failureOf(finished.error));
-    else task.resolve(finished.value);
+    this.sleeps?.delete(task);
+    this.byNumber?.delete(task.number);
+    task.settle(finished);
     if (task.followers) for (const follower of task.followers) follower();
   }
 
   private endSleeps(error: unknown): void {
     this.gone = error;
-    for (const [task, alarm] of this.sleeps) {
+    for (const [task, alarm] of this.sleeps ?? EMPTY) {
       this.alarms.remove(alarm);
       this.settle(task, { task: 0, error });
     }

@@ -119,6 +119,9 @@ test("calls overlap, but those whose promises are dropped happen in order, befor
   async kept(call) { const a = call("a"); await call("b"); await a; },
   dropped(call) { call("a"); call("b"); },
   async caught(call) { call("a").catch(() => {}); await call("b"); },
+  async keptCaught(call) { const a = call("a").catch(() => {}); await call("b"); await a; },
+  async caughtTwice(call) { call("a").catch(() => {}).catch(() => {}); await call("b"); },
+  async returned(call) { const a = (async () => call("a"))(); await call("b"); await a; },
   chained(call) { call("a").then(() => call("b")); },
   race: (call) => Promise.race([call("a"), call("b")]),
   limited: (call, ctx) => Promise.race([call("a"), ctx.sleep(500), ctx.sleep(900).then(() => "late")]),
@@ -137,8 +140,8 @@ export default action(Actor, { service: Notes });`;
     expect(component.act(SERVICE, "Add", Note.encode({ text }))).toHaveProperty("reply");
     return component.calls.splice(0).join(", ");
   };
-  for (const way of ["all", "kept"]) expect(calls(way), way).toBe("start a, start b, end b, end a");
-  for (const way of ["dropped", "caught", "chained"]) expect(calls(way), way).toBe("start a, end a, start b, end b");
+  for (const way of ["all", "kept", "keptCaught", "returned"]) expect(calls(way), way).toBe("start a, start b, end b, end a");
+  for (const way of ["dropped", "caught", "caughtTwice", "chained"]) expect(calls(way), way).toBe("start a, end a, start b, end b");
   expect(calls("race")).toBe("start a, start b, end b");
   expect([component.printed(), component.discards]).toEqual(["", 1]);
   const left = { limited: [/^$/, 0], unref: [/^$/, 0], timer: [/^$/, 1], beside: [/after a ctx.sleep was cancelled/, 1], unrelated: [/Add was cancelled/, 1] } as const;

@@ -101,6 +101,12 @@ function unhandled(reason: unknown): void {
   engine.printError(`Unhandled rejection of a promise that nobody awaits: ${describe(reason, built.positions)}\n`);
 }
 
+function reportUnhandled(): void {
+  const rejected = engine.takeUnhandled();
+  // Even an empty list would get an iterator.
+  if (rejected.length > 0) for (const [, reason] of rejected) unhandled(reason);
+}
+
 /** Drives the event loop of one call. After a crash the instance is not used again. */
 function act(host: Host, type: ActionType, handlers: object, command: Command): Conclusion {
   const running = (host.loop = new type.runner.Loop(host));
@@ -113,14 +119,15 @@ function act(host: Host, type: ActionType, handlers: object, command: Command): 
       continue;
     }
     // The call may be ended where it waits.
-    for (const [, reason] of engine.takeUnhandled()) unhandled(reason);
+    reportUnhandled();
     if (timeout === STUCK) throw new Error(`${command.method} awaits something that never comes: no call, request, stream or timer of it is pending`);
     step = steps.next(engine.wait(timeout === Infinity ? null : timeout));
   }
   const wasBusy = running.isBusy;
-  for (const what of running.close()) engine.printError(`${command.method} has ended, so ${what} was cancelled: await it, or use ctx.effect\n`);
+  const cancelled = running.close();
   if (wasBusy) {
-    for (const [, reason] of engine.takeUnhandled()) unhandled(reason);
+    for (const what of cancelled) engine.printError(`${command.method} has ended, so ${what} was cancelled: await it, or use ctx.effect\n`);
+    reportUnhandled();
     engine.runJobs();
     // These are the cancellations.
     engine.takeUnhandled();

@@ -1,7 +1,7 @@
 // What an action waits for, and the promise that its code gets for it.
 
-import type { RejectionRecord } from "../contract.js";
-import { payloadOf } from "../host.js";
+import type { Finished, RejectionRecord } from "../contract.js";
+import { type Host, payloadOf } from "../host.js";
 import { Code, fromRecord, Rejection } from "../rejection.js";
 
 /**
@@ -13,73 +13,116 @@ export type Holds = "always" | "if-wanted" | "never";
 /** As a method, so that every task is a `Task<unknown>`. */
 type Settle<T> = { settle(value: T): void }["settle"];
 
+/** The parts of a `Call` that name it and read its reply. */
+interface Called {
+  readonly service: string;
+  readonly method: string;
+  readonly response: { decode(reply: Uint8Array): object };
+}
+
+const TASK = Symbol("task");
+/** A pending promise is referred to by its task and by the two functions that settle it, and while it is counted by the argument. */
+const OWN_REFERENCES = 4;
+
 export class Task<T = unknown> {
   /** The host's number; 0 until the task has begun. */
   number = 0;
-  isAwaited = true;
+  isAwaited: boolean;
   /** It lost a race, a timeout passed while it ran, or it was started by the code after such a task. */
   overtaken: "by-race" | "otherwise" | undefined;
   /** Its promise, or the one of its `then`, was itself in a race that is decided. */
-  hasRaced = false;
+  hasRaced: boolean | undefined;
   /** What the last `then` of its promise has returned. */
   declare derived?: Promise<unknown>;
-  /** The promise that the code has, if it may drop it. */
-  handle: WeakRef<object> | undefined;
+  /** The result of the last `catch` of its promise. The code has that in place of the promise. */
+  caught: Promise<unknown> | undefined;
   /** These begin when this one has ended. */
   followers: (() => void)[] | undefined;
+  /** Makes the result from the value that the host gives. */
+  read: ((value: never) => T) | undefined;
   readonly promise: Promise<T>;
-  resolve!: Settle<T>;
+  private resolve!: Settle<T>;
   reject!: (reason: unknown) => void;
 
-  /** `what` names a call or a request for the log. */
+  /** `subject` is a call, or the name of a request. A watched task counts as awaited only once code waits for its promise. */
   constructor(
     readonly holds: Holds,
-    readonly what?: string,
+    private readonly subject?: Called | string,
+    isWatched?: boolean,
   ) {
-    this.promise = new Promise((resolve, reject) => {
+    this.isAwaited = !isWatched;
+    this.promise = new (isWatched ? Watched : Promise)<T>((resolve, reject) => {
       this.resolve = resolve;
       this.reject = reject;
     });
+    if (isWatched) (this.promise as Watched<T>)[TASK] = this;
   }
 
-  /** Nothing can ever wait for it. QuickJS counts references, so it frees a promise with the statement that ignores it. */
-  get isDropped(): boolean {
-    return !this.isAwaited && this.handle?.deref() === undefined;
+  /** Names a call or a request for the log. */
+  get what(): string | undefined {
+    const { subject } = this;
+    return typeof subject === "object" ? `the call of ${subject.service}/${subject.method}` : subject;
   }
 
-  /** A promise of the result that notices whether the code waits for it. */
-  watched<R>(result: Promise<R>): Promise<R> {
-    const watched = new Watched(this, result);
-    this.handle = new WeakRef(watched);
-    return watched;
+  settle(finished: Finished): void {
+    // A cycle would keep the result until the next collection of garbage.
+    (this.promise as Watched<T>)[TASK] &&= undefined;
+    if (this.caught) this.caught = undefined;
+    try {
+      if ("error" in finished) this.reject(failureOf(finished.error));
+      else if (typeof this.subject === "object") this.resolve(replyOf(this.subject, finished.value as Uint8Array) as T);
+      else this.resolve(this.read ? this.read(finished.value as never) : (finished.value as T));
+    } catch (error) {
+      this.reject(error);
+    }
+  }
+
+  /** Nothing can ever wait for it: the code has let go of its promise. */
+  isDropped(host: Host): boolean {
+    return !this.isAwaited && host.references?.(this.caught ?? this.promise) === OWN_REFERENCES;
   }
 }
 
-/** It never settles itself: the functions that would do it would keep it alive. */
-class Watched<T> extends Promise<T> {
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
+function replyOf(call: Called, reply: Uint8Array): object {
+  try {
+    return call.response.decode(reply);
+  } catch (error) {
+    throw new Rejection(Code.Internal, `the reply of ${call.service}/${call.method} cannot be read: ${(error as Error).message}`);
   }
+}
 
-  readonly #task: Task;
-  readonly #result: Promise<T>;
+/** A promise that tells its task when code waits for it. */
+class Watched<T> extends Promise<T> {
+  declare [TASK]: Task | undefined;
 
-  constructor(task: Task, result: Promise<T>) {
-    super(() => {});
-    this.#task = task;
-    this.#result = result;
+  // `await`, `then` and `Promise.all` all read this property. With `Promise` as its value, they need no further promise around this one.
+  static {
+    Object.defineProperty(this.prototype, "constructor", {
+      get(this: Watched<unknown>) {
+        const task = this[TASK];
+        if (task) task.isAwaited = true;
+        return Promise;
+      },
+    });
   }
 
   override then<A = T, B = never>(fulfilled?: ((value: T) => A | PromiseLike<A>) | null, rejected?: ((reason: unknown) => B | PromiseLike<B>) | null): Promise<A | B> {
-    this.#task.isAwaited = true;
-    const derived = this.#result.then(fulfilled, rejected);
-    this.#task.derived = derived;
+    const derived = super.then(fulfilled, rejected);
+    const task = this[TASK];
+    if (task) task.derived = derived;
     return derived;
   }
 
   /** `ctx.call(..).catch(log)` does not wait for the call. */
   override catch<B = never>(rejected?: ((reason: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {
-    return this.#task.watched(this.#result.catch(rejected));
+    const task = this[TASK];
+    if (!task) return super.then(undefined, rejected);
+    const { isAwaited } = task;
+    const caught = Object.setPrototypeOf(super.then(undefined, rejected), Watched.prototype) as Watched<T | B>;
+    caught[TASK] = task;
+    task.isAwaited = isAwaited;
+    task.caught = caught;
+    return caught;
   }
 }
 
