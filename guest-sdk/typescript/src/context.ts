@@ -2,7 +2,7 @@
 
 import { announce } from "./announce.js";
 import { CLAIM, type Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf, withCalendar } from "./call.js";
-import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, Target, TimerChange } from "./contract.js";
+import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, TimerChange } from "./contract.js";
 import { NO_BYTES, NONE } from "./contract.js";
 import { hasHost, host, orRejected } from "./host.js";
 import { type FetchOptions, FetchResponse, inflated, nameOf, toRequest } from "./http.js";
@@ -13,7 +13,7 @@ import { loop } from "./loop.js";
 import type { EventTypes } from "./older.js";
 import type { Init, MessageType, Typed } from "./protobuf/types.js";
 import { Random } from "./random.js";
-import { Code, Rejection } from "./rejection.js";
+import { Code } from "./rejection.js";
 import { Forward, NOTHING, type Nothing } from "./reply.js";
 import { settingOf } from "./setting.js";
 import { stateReads } from "./slips/state-reads.js";
@@ -490,7 +490,12 @@ export class ActionContext extends CommandContext {
    * they were started.
    */
   call<R extends object>(call: Call<R>): Promise<R> {
-    return started(() => called(call, targetOf(call)));
+    // As `started`, whose closure would add a twentieth to each call.
+    try {
+      return loop("ctx.call").call(call, targetOf(call));
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /**
@@ -499,7 +504,7 @@ export class ActionContext extends CommandContext {
    * visitor who has not signed in, unless the method's rule or the handler's `userClaim` names another claim.
    */
   callAs<R extends object>(claims: Claims, call: Call<R>): Promise<R> {
-    return started(() => called(call, asUser(claims, call)));
+    return started(() => loop("ctx.callAs").call(call, asUser(claims, call)));
   }
 
   /**
@@ -570,17 +575,4 @@ function started<T>(start: () => Promise<T>): Promise<T> {
   } catch (error) {
     return Promise.reject(error);
   }
-}
-
-function called<R extends object>(call: Call<R>, target: Target): Promise<R> {
-  const running = loop("ctx.call");
-  const name = `${call.service}/${call.method}`;
-  const decode = (reply: Uint8Array): R => {
-    try {
-      return call.response.decode(reply);
-    } catch (error) {
-      throw new Rejection(Code.Internal, `the reply of ${name} cannot be read: ${(error as Error).message}`);
-    }
-  };
-  return running.perform(`the call of ${name}`, () => running.host.startCall(target), decode);
 }
