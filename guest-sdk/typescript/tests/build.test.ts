@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 // Compiled, because it starts a thread.
-import { load, startLoader } from "../dist/build/loading.js";
+import { Loader } from "../dist/build/loading.js";
 import { modules, withMemory } from "../src/build/component.js";
 import { build, entity, HEAD } from "./project.js";
 
@@ -65,8 +65,10 @@ test.each(WRONG)("%s", (_, files, text) => {
 });
 
 test("code that never ends when it is loaded", async () => {
-  const loaded = load(startLoader(), ["for (;;);", { files: [], entries: [] }, [], "test"], 500);
+  const loader = new Loader();
+  const loaded = loader.load(["for (;;);", { files: [], entries: [] }, [], "test"], 500);
   await expect(loaded).rejects.toThrow("the code was still being loaded after 0.5 s: does it loop for ever?");
+  await loader.end();
 });
 
 test("ten megabytes of packages", () => {

@@ -1,10 +1,12 @@
 import { expect, test } from "vitest";
 import { mayExportApp } from "../src/build/apps.js";
 import { references } from "../src/build/references.js";
-import { treeOf } from "../src/build/syntax.js";
+import { StatementCache } from "../src/build/statements.js";
 import { build, entity } from "./project.js";
 
-const found = (code: string) => references(treeOf(code), () => "a.js");
+const treeOf = (code: string) => new StatementCache().parse(code);
+
+const found = (code: string) => references(treeOf(code), { ownerOf: () => "a.js", ownersWithin: () => "" });
 
 test.each([
   "new URL(a)",

@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
-import { treeOf } from "../src/build/syntax.js";
+import { StatementCache } from "../src/build/statements.js";
 import { uses } from "../src/build/uses.js";
+
+const treeOf = (code: string) => new StatementCache().parse(code);
 
 function requests(members: string, more = "") {
   const { unused, optional } = uses(treeOf(`class A { ${members} } ${more}`), ["RunIt"]);

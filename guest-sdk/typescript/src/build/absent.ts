@@ -4,7 +4,7 @@ import type { AnyNode } from "acorn";
 import { isAvailable } from "./builtins.js";
 import { keyOf } from "./references.js";
 import { PLATFORM_OWNER, type Sources } from "./sources.js";
-import { assignedBy, ofType } from "./syntax.js";
+import { assignedBy, ofType, PieceResults } from "./syntax.js";
 
 /** One can be made, and throws when it is entered. */
 const STORAGE = "async_hooks.AsyncLocalStorage";
@@ -12,6 +12,8 @@ const BROTLI = /^(Dec|C)ompressionStream$/;
 
 /** esbuild numbers the variables that have the same name. */
 const plain = (node: AnyNode): string => (node.type === "Identifier" ? node.name.replace(/\d+$/, "") : "");
+
+const readings = new PieceResults<Map<string, AnyNode[]>>();
 
 /** One for each file or package. Variables at the top of a bundle have unique names. */
 export function absenceWarnings(tree: AnyNode, sources: Sources): string[] {
@@ -47,16 +49,37 @@ export function absenceWarnings(tree: AnyNode, sources: Sources): string[] {
     const [format] = node.arguments;
     if (format?.type === "Literal" && format.value === "brotli" && BROTLI.test(plain(node.callee))) add(node, `${plain(node.callee)}("brotli")`);
   }
-  const labels = new Set<AnyNode>();
-  for (const node of ofType(tree, "MemberExpression", "Property", "MethodDefinition", "PropertyDefinition")) {
-    const label = node.type === "MemberExpression" ? node.property : node.key;
-    if (label.type === "Identifier" && absent.has(label.name)) labels.add(label);
-    if (node.type === "MemberExpression") addProperty(node, node.object, keyOf(label, node.computed));
+  for (const piece of readings.of(tree, readingsIn)) {
+    for (const [name, nodes] of piece) {
+      if (!keys.has(name) && !absent.has(name)) continue;
+      for (const node of nodes) {
+        if (node.type === "MemberExpression") addProperty(node, node.object, name);
+        else if (absent.has(name)) add(node, absent.get(name)!);
+      }
+    }
   }
-  for (const node of ofType(tree, "Identifier")) if (absent.has(node.name) && !labels.has(node)) add(node, absent.get(node.name)!);
   for (const [target, value] of assignments) {
     if (target?.type !== "ObjectPattern" || !value) continue;
     for (const part of target.properties) if (part.type === "Property") addProperty(part, value, keyOf(part.key, part.computed));
   }
   return Array.from(byOwner, ([owner, found]) => `${owner} refers to ${[...found].sort().join(", ")}, which a function does not have: using it throws an error`).sort();
+}
+
+/** By name, the variables and the reads of properties among these nodes. */
+function readingsIn(nodes: readonly AnyNode[]): Map<string, AnyNode[]> {
+  const found = new Map<string, AnyNode[]>();
+  const labels = new Set<AnyNode>();
+  const add = (name: string | undefined, node: AnyNode): void => {
+    if (name === undefined) return;
+    if (!found.has(name)) found.set(name, []);
+    found.get(name)!.push(node);
+  };
+  for (const node of nodes) {
+    if (node.type === "Identifier" && !labels.delete(node)) add(node.name, node);
+    if (node.type === "Property" || node.type === "MethodDefinition" || node.type === "PropertyDefinition") labels.add(node.key);
+    if (node.type !== "MemberExpression") continue;
+    labels.add(node.property);
+    add(keyOf(node.property, node.computed), node);
+  }
+  return found;
 }

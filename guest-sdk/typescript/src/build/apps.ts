@@ -8,7 +8,7 @@ import { assignedBy, ofType } from "./syntax.js";
 const OTHER_KINDS = /^(eventSourced|value|replicated|workflow|action|view)\d*$/;
 
 /** False if no code has the word `fetch`, or if the default export is seen to have only functions of other kinds. */
-export function mayExportApp(tree: AnyNode, found: References): boolean {
+export function mayExportApp(tree: AnyNode, found: References, servesApps = false): boolean {
   if (!found.words.has("fetch")) return false;
   const assignments = ofType(tree, "VariableDeclarator", "AssignmentExpression").map(assignedBy);
   const seen = new Set<string>();
@@ -31,7 +31,8 @@ export function mayExportApp(tree: AnyNode, found: References): boolean {
         return false;
     }
   };
-  // The entry of a bundle ends with `serve(entry.default)`.
+  // The entry of a bundle ends with `serve(entry.default)`, or with `serve(functionsOf(entry.default))` if it serves apps.
   const calls = ofType(tree, "CallExpression").filter(({ callee }) => callee.type === "Identifier" && /^serve\d*$/.test(callee.name));
-  return !isOther(calls.sort((one, other) => other.end - one.end)[0]?.arguments[0]);
+  const served = calls.sort((one, other) => other.end - one.end)[0]?.arguments[0];
+  return !isOther(servesApps && served?.type === "CallExpression" ? served.arguments[0] : served);
 }

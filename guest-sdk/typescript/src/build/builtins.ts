@@ -116,6 +116,11 @@ function exportsOf(file: string): Set<string> {
   return new Set(declared.flatMap((pattern) => [...within(pattern)].flatMap((node) => (node.type === "Identifier" ? [node.name] : []))));
 }
 
+/** Each import of a module of Node.js, with its file. */
+export function builtinImports({ inputs }: Metafile): string[] {
+  return Object.entries(inputs).flatMap(([file, { imports }]) => imports.flatMap(({ path }) => (path.startsWith(`${NAMESPACE}:`) ? [`${file} ${path}`] : [])));
+}
+
 /** One for each file in the bundle that imports a module that cannot work. */
 function importWarnings({ inputs, outputs }: Metafile): PartialMessage[] {
   const isBundled = (file: string): boolean => Object.values(outputs).some((output) => output.inputs[file]?.bytesInOutput);

@@ -6,18 +6,18 @@ import type { Positions } from "../guest/stack.js";
 import type { Provided } from "../platform/provided.js";
 import { absenceWarnings } from "./absent.js";
 import { mayExportApp } from "./apps.js";
-import { builtins, environmentWarnings } from "./builtins.js";
+import { builtinImports, builtins, environmentWarnings } from "./builtins.js";
 import { classNames, withInsertions } from "./class-names.js";
-import { Failure } from "./failure.js";
+import { Failure, ToolLost } from "./failure.js";
 import { ended } from "./go-tools.js";
 import { passwords } from "./passwords.js";
 import { isNeeded, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
 import type { Project } from "./project.js";
-import { references } from "./references.js";
-import { ScriptBuilder } from "./resolution.js";
-import { scripts } from "./script.js";
-import { Sources } from "./sources.js";
-import { type Parsed, treeOf } from "./syntax.js";
+import { references, referencesOutsidePlatform } from "./references.js";
+import { freshJsx, ScriptBuilder } from "./resolution.js";
+import { PageScripts, scripts } from "./script.js";
+import { type Insertion, Sources } from "./sources.js";
+import { StatementCache } from "./statements.js";
 import type { WasmFile } from "./wasm/file.js";
 import { IMPORT_GLOBAL, readWasmFiles, wasmAdvice, wasmImports, wasmNames } from "./wasm/plugin.js";
 
@@ -31,29 +31,53 @@ export interface Bundle {
   wasm: WasmFile[];
 }
 
-/** A later bundle keeps the parts of the platform that an earlier one needed, which saves the passes that would find them. */
+/**
+ * Bundles a project as often as it is asked. Each bundle makes the tree of the one before unusable.
+ *
+ * A later bundle begins with the parts of the platform that the last one needed, which saves the passes that would find them.
+ * Parts refer to each other, so they cannot be dropped one by one: if any reason for a part is gone, all are chosen again.
+ */
 export class Bundler {
+  readonly statements = new StatementCache();
   private readonly chosen = new Set<Provided>();
   /** By project and entry. */
   private readonly builders = new Map<string, ScriptBuilder>();
-  private last: Parsed | undefined;
+  private reasons = new Set<string>();
   private servesApps = false;
   private importsWasm = false;
+  private readonly pages: PageScripts;
+
+  constructor({ isStandby = false } = {}) {
+    this.pages = new PageScripts(isStandby);
+  }
 
   async bundle(project: Project): Promise<Bundle> {
+    this.pages.forgetResults();
     const parts = await readParts();
     for (;;) {
-      const { code, tree, sources, said, wasm, found, isComplete } = await this.pass(project, parts, entryOf(project, this.servesApps, this.importsWasm));
-      if (!this.servesApps && mayExportApp(tree, found)) {
+      const { code, tree, sources, said, wasm, imports, found, isComplete } = await this.pass(project, parts, entryOf(project, this.servesApps, this.importsWasm));
+      const hasApp = mayExportApp(tree, found, this.servesApps);
+      const outside = referencesOutsidePlatform(tree, sources);
+      const reasons = new Set([...imports, ...wasm, ...(hasApp ? ["app"] : [])]);
+      for (const [number, part] of parts.entries()) {
+        if (isNeeded(part, found)) reasons.add(`part ${number}`);
+        if (isNeeded(part, outside)) reasons.add(`part ${number} from outside`);
+      }
+      if ([...this.reasons].some((reason) => !reasons.has(reason))) {
+        this.forgetParts();
+        continue;
+      }
+      if (!this.servesApps && hasApp) {
         this.servesApps = true;
       } else if (this.importsWasm !== wasm.length > 0) {
         this.importsWasm = !this.importsWasm;
       } else if (isComplete) {
-        this.last = { code, tree };
-        const names = classNames(tree, sources);
+        this.reasons = reasons;
+        this.statements.forgetOthers();
+        const insertions = [...withoutLookahead(code), ...classNames(tree, sources)];
         if (this.importsWasm) found.globals.delete("WebAssembly");
         const all = [...said, ...environmentWarnings(tree, sources), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
-        return { code: withInsertions(code, names), tree, sources, positions: sources.positions(names), warnings: all, wasm: readWasmFiles(project, wasm, code) };
+        return { code: withInsertions(code, insertions), tree, sources, positions: sources.positions(insertions), warnings: all, wasm: readWasmFiles(project, wasm, code) };
       }
       // Parts refer to further ones. To find those needs none of the project's packages, which may be megabytes.
       const platformOnly = `import "${PLATFORM_MODULE}";${this.servesApps ? `${IMPORT_APPS} functionsOf();` : ""}`;
@@ -63,20 +87,34 @@ export class Bundler {
 
   async end(): Promise<void> {
     await Promise.all(Array.from(this.builders.values(), (builder) => builder.end()));
+    await this.pages.end();
+  }
+
+  private forgetParts(): void {
+    this.reasons.clear();
+    this.chosen.clear();
+    this.servesApps = false;
+    this.importsWasm = false;
   }
 
   /** Adds the parts to which an entry and the chosen ones refer. */
   private async pass(project: Project, parts: readonly Provided[], entry: string) {
     const { chosen, builders } = this;
     const key = JSON.stringify([project, entry]);
-    if (!builders.has(key)) builders.set(key, builderOf(project, entry, platform(parts, chosen)));
+    if (!builders.has(key)) builders.set(key, builderOf(project, entry, platform(parts, chosen), this.pages));
     const joined = await join(project, builders.get(key)!);
-    const tree = treeOf(joined.code, this.last);
-    const found = references(tree, (node) => joined.sources.ownerOf(node));
+    const tree = this.statements.parse(joined.code);
+    const found = references(tree, joined.sources);
     const before = chosen.size;
     for (const part of parts) if (isNeeded(part, found)) chosen.add(part);
     return { ...joined, tree, found, isComplete: chosen.size === before };
   }
+}
+
+/** If an expression begins with a parenthesis, QuickJS first scans all of it in search of an arrow. After `void`, it does not. */
+function withoutLookahead(code: string): Insertion[] {
+  const head = /^("use strict";)?(?=\(\(\)=>\{)/.exec(code);
+  return head ? [{ offset: head[0].length, text: "void" }] : [];
 }
 
 const IMPORT_APPS = 'import { functionsOf } from "@stead/sdk/guest/http";';
@@ -89,7 +127,7 @@ import * as entry from ${JSON.stringify(`./${project.entry}`)};
 ${servesApps ? `${IMPORT_APPS} serve(functionsOf(entry.default));` : "serve(entry.default);"}`;
 }
 
-function builderOf(project: Project, contents: string, platform: Plugin): ScriptBuilder {
+function builderOf(project: Project, contents: string, platform: Plugin, pages: PageScripts): ScriptBuilder {
   return new ScriptBuilder({
     stdin: { contents, resolveDir: project.dir, sourcefile: "stead:entry" },
     absWorkingDir: project.dir,
@@ -105,20 +143,20 @@ function builderOf(project: Project, contents: string, platform: Plugin): Script
     sourcemap: "external",
     sourcesContent: false,
     logLevel: "silent",
-    plugins: [platform, wasmImports(project), scripts(project), builtins(), passwords()],
+    plugins: [platform, wasmImports(project), scripts(project, pages), builtins(), passwords(), freshJsx()],
   });
 }
 
 /** `said` are the warnings of our plugins. */
-async function join(project: Project, builder: ScriptBuilder): Promise<{ code: string; sources: Sources; said: string[]; wasm: string[] }> {
+async function join(project: Project, builder: ScriptBuilder): Promise<{ code: string; sources: Sources; said: string[]; wasm: string[]; imports: string[] }> {
   const result = await builder.build().catch((error: unknown) => {
-    if (error instanceof Error && error.message.startsWith("The service ")) throw new Failure(ended("esbuild", error.message));
+    if (error instanceof Error && error.message.startsWith("The service ")) throw new ToolLost(ended("esbuild", error.message));
     throw error instanceof Error && "errors" in error ? new Failure((error as BuildFailure).errors.map(sentence).join("\n")) : error;
   });
   const file = (ending: string) => result.outputFiles.find(({ path }) => path.endsWith(ending))!.text;
   const said = result.warnings.filter(({ pluginName }) => pluginName).map(sentence);
   const code = file(".js");
-  return { code, sources: new Sources(project, code, JSON.parse(file(".js.map"))), said, wasm: wasmNames(result.metafile!) };
+  return { code, sources: new Sources(project, code, JSON.parse(file(".js.map"))), said, wasm: wasmNames(result.metafile!), imports: builtinImports(result.metafile!) };
 }
 
 function sentence({ text, location }: Message): string {

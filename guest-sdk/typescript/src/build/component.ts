@@ -24,7 +24,7 @@ const MEMORY = 5;
 const DATA = 11;
 const DATA_COUNT = 12;
 
-/** Fewer zeros than a page between two pieces of data are stored with them, because the host compiles code for each piece. */
+/** Fewer zeros than a page between two pieces of data are stored with them, because older hosts compile code for each piece. */
 const GAP_BYTES = 4096;
 
 function leb(bytes: Uint8Array, begin: number): Length {
@@ -58,22 +58,22 @@ export function modules(bytes: Uint8Array): Module[] {
 /** The component with other contents of the memory that a module defines. Nothing else changes. */
 export function withMemory(component: Uint8Array, module: Module, memory: Uint8Array): Uint8Array {
   const data = dataOf(memory);
-  const parts: Uint8Array[] = [component.subarray(module.begin, module.begin + HEADER_BYTES)];
+  let parts: Uint8Array[] = [component.subarray(module.begin, module.begin + HEADER_BYTES)];
   const add = (id: number, content: Uint8Array) => parts.push(Uint8Array.of(id), ...afterLength([content]));
   for (const [id, length] of sections(component, module.begin, module.end)) {
     const content = component.subarray(length.end, length.end + length.value);
     if (id === MEMORY) add(id, Uint8Array.from([1, 0, ...toLeb(memory.length / 65536)]));
-    else if (id === DATA) add(id, Buffer.concat([Uint8Array.from(toLeb(data.length)), ...data]));
+    else if (id === DATA) parts = parts.concat([Uint8Array.of(id)], afterLength([Uint8Array.from(toLeb(data.length)), ...data.flat()]));
     else if (id === DATA_COUNT) add(id, Uint8Array.from(toLeb(data.length)));
     else add(id, content);
   }
-  return withModule(component, module, Buffer.concat(parts));
+  return withModule(component, module, parts);
 }
 
-/** The component with another module in the place of one. */
-export function withModule(component: Uint8Array, module: Module, other: Uint8Array): Uint8Array {
+/** The component with another module, which is given in parts, in the place of one. */
+export function withModule(component: Uint8Array, module: Module, other: Uint8Array[]): Uint8Array {
   // `changed` takes the place of the bytes from `begin` to `end`.
-  let changed = [other];
+  let changed = other;
   let { begin, end } = module;
   for (const length of module.lengths.toReversed()) {
     const sectionEnd = length.end + length.value;
@@ -88,17 +88,17 @@ export function withSection(component: Uint8Array, name: string, text: string): 
   return Buffer.concat([component, Uint8Array.of(CUSTOM), sized(sized(Buffer.from(name)), Buffer.from(text))]);
 }
 
-/** Segments for everything in a memory that is not zero. */
-function dataOf(memory: Uint8Array): Uint8Array[] {
+/** Segments for everything in a memory that is not zero, each as its head and its content. */
+function dataOf(memory: Uint8Array): Uint8Array[][] {
   const words = new Uint32Array(memory.buffer, memory.byteOffset, memory.length / 4);
-  const segments: Uint8Array[] = [];
+  const segments: Uint8Array[][] = [];
   const gap = GAP_BYTES / 4;
   let begin = -1;
   let last = 0;
   const finish = () => {
     const content = memory.subarray(begin * 4, (last + 1) * 4);
     // An active segment of memory 0: its offset is a constant expression.
-    segments.push(Buffer.concat([Uint8Array.of(0, 0x41, ...toSignedLeb((begin * 4) | 0), 0x0b), sized(content)]));
+    segments.push([Uint8Array.of(0, 0x41, ...toSignedLeb((begin * 4) | 0), 0x0b, ...toLeb(content.length)), content]);
   };
   for (let at = 0; at < words.length; at++) {
     if (words[at] === 0) continue;
@@ -108,7 +108,10 @@ function dataOf(memory: Uint8Array): Uint8Array[] {
     } else if (begin < 0) {
       begin = at;
     }
-    last = at;
+    // The words before the last data within a gap need no look.
+    last = Math.min(at + gap, words.length - 1);
+    while (words[last] === 0) last--;
+    at = last;
   }
   if (begin >= 0) finish();
   return segments;

@@ -35,8 +35,8 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
   const contents = new Uint8Array(memory.buffer).fill(0, 0, STACK_BYTES);
   clearFree(contents, heapBase);
   const interfaces = unused.map((name) => `stead:function/${name}@${CONTRACT}`);
-  const built = withMemory(component, modules(component)[0]!, contents);
-  return { component: withSection(withSection(built, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk), printed: printed.join("") };
+  const noted = withSection(withSection(component, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk);
+  return { component: withMemory(noted, modules(noted)[0]!, contents), printed: printed.join("") };
 }
 
 /** Those of a trap that are in .wasm files, whose functions `wasm/link.ts` has named. */
@@ -47,7 +47,7 @@ function importedFrames(error: unknown): string {
 /** Puts the libraries that a script names in their places. */
 function withLibraries(component: Uint8Array, script: string): Uint8Array {
   for (const library of LIBRARIES.filter((library) => script.includes(library))) {
-    component = withModule(component, placeOf(component, library), readLibrary(library.split("/")[1]!));
+    component = withModule(component, placeOf(component, library), [readLibrary(library.split("/")[1]!)]);
   }
   return component;
 }

@@ -1,5 +1,5 @@
 // `node node_modules/@stead/sdk/bin/build.js build|generate --descriptors FILE [--out FILE.wasm]`, which `stead build` runs.
-// With `--standby`, which `stead dev` adds, the build begins after a line of input.
+// With `--standby`, which `stead dev` adds, it builds after each line of input.
 //
 // The build writes `src/gen`, checks types, bundles the code with esbuild, and has QuickJS evaluate the bundle. Every
 // instance starts from a snapshot of QuickJS's memory at that point. All components of one version of the SDK have the
@@ -19,12 +19,14 @@ import { refuseFloatingWaits } from "./floating.js";
 import { generate, readDescriptors, write } from "./generate.js";
 import { silenceGoTools } from "./go-tools.js";
 import { writtenLiterals } from "./literals.js";
-import { load, rehearseLoad, startLoader, type Task } from "./loading.js";
+import { Loader, type Task } from "./loading.js";
 import { type Project, readProject } from "./project.js";
 import { withPlainHandlerErrors } from "./handler-errors.js";
-import { rehearseTypecheck, startTypecheck } from "./typecheck.js";
+import { buildOnRequest } from "./standby.js";
+import { typecheck } from "./typecheck.js";
 import { refuseUnsentCalls, unusedMessageWarnings } from "./unsent.js";
 import { uses } from "./uses.js";
+import { WarmTypes } from "./warm-types.js";
 import { linkWasm } from "./wasm/link.js";
 
 const USAGE = "usage: build.js build|generate --descriptors FILE [--out FILE.wasm], in the folder of a project";
@@ -35,43 +37,50 @@ async function main(): Promise<void> {
     options: { descriptors: { type: "string" }, out: { type: "string" }, standby: { type: "boolean" } },
   });
   const [task, ...more] = positionals;
-  const { descriptors, out, standby } = values;
+  const { descriptors, out, standby = false } = values;
   if ((task !== "build" && task !== "generate") || more.length > 0 || !descriptors) throw new Failure(USAGE);
   if (task === "build" && !out) throw new Failure(`--out is missing; ${USAGE}`);
 
   if (task === "generate") return void writeTypes(descriptors);
 
   silenceGoTools();
-  const [typecheck, bundler] = [(standby ? rehearseTypecheck : startTypecheck)(process.cwd()), new Bundler()];
-  let loader = startLoader();
-  if (standby) {
-    // This warms the tools up, and finds what the code has needed so far. The build itself reports every error.
-    const rehearse = async () => {
-      const [project, set] = [readProject(process.cwd()), readDescriptors(descriptors)];
-      generate(set);
-      return rehearseLoad(loader, (await prepared(project, await bundler.bundle(project), set)).task);
-    };
-    const freeLoader = await rehearse().catch(() => undefined);
-    await import("./standby.js");
-    loader = freeLoader?.() ?? loader;
-  }
+  const tools = { bundler: new Bundler({ isStandby: standby }), loader: new Loader(), types: standby ? new WarmTypes(process.cwd()) : undefined };
+  const buildOnce = async () => writeFileSync(out!, await build(descriptors, tools));
+  await (standby ? buildOnRequest(buildOnce) : buildOnce());
+  tools.types?.end();
+  await Promise.all([tools.bundler.end(), tools.loader.end()]);
+}
+
+/** These keep the work of one build for the next. */
+interface Tools {
+  bundler: Bundler;
+  loader: Loader;
+  types: WarmTypes | undefined;
+}
+
+/** Returns the component. The tools are idle afterwards, also if it fails. */
+async function build(descriptors: string, { bundler, loader, types }: Tools): Promise<Uint8Array> {
   const { project, set } = writeTypes(descriptors);
   for (const warning of project.warnings) console.error(`warning: ${warning}`);
   const bundled = bundler.bundle(project);
-  const component = bundled.then(async (bundle) => {
-    const warnings = [...bundle.warnings, ...unusedMessageWarnings(bundle)];
-    for (const warning of warnings) console.error(`warning: ${warning}`);
-    const { task, optional } = await prepared(project, bundle, set);
-    return withSection(await load(loader, task), "stead:optional", optional.map((name) => `stead:function/${name}@0.1.0`).join(" "));
+  const ready = bundled.then((bundle) => {
+    for (const warning of [...bundle.warnings, ...unusedMessageWarnings(bundle)]) console.error(`warning: ${warning}`);
+    return prepared(project, bundle, set);
   });
-  // An error in the types explains more than the failure to load that follows from it.
-  component.catch(() => {});
-  const checked = typecheck().catch(async (error: unknown) => {
+  const component = ready.then(async ({ task, optional }) => {
+    return withSection(await loader.load(task), "stead:optional", optional.map((name) => `stead:function/${name}@0.1.0`).join(" "));
+  });
+  const loadEnded = component.catch(() => {});
+  try {
+    await typecheck(project.dir, types);
+  } catch (error) {
+    // An error in the types explains more than the failure to load that follows from it.
+    await ready.catch(() => {});
+    loader.cancel();
+    await loadEnded;
     throw error instanceof Failure ? new Failure(withPlainHandlerErrors(error.message, await bundled)) : error;
-  });
-  await Promise.all([bundled, checked]);
-  writeFileSync(out!, await component);
-  await bundler.end();
+  }
+  return component;
 }
 
 function writeTypes(descriptors: string) {

@@ -1,8 +1,8 @@
 // Finds the globals and the properties to which the code of a bundle refers.
 
 import type { AnyNode, NewExpression } from "acorn";
-import { PLATFORM_OWNER } from "./sources.js";
-import { within } from "./syntax.js";
+import { PLATFORM_OWNER, type Sources } from "./sources.js";
+import { PieceResults } from "./syntax.js";
 
 const GLOBAL_OBJECTS = new Set(["globalThis", "self", "window", "global"]);
 
@@ -25,20 +25,77 @@ interface Owner {
   passesGlobalObject: boolean;
 }
 
-/** `ownerOf` names the package or the file of a node, or nothing if it does not count. */
-export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | undefined): References {
-  const found: References = { globals: new Map(), possibleGlobals: new Set(), members: new Set(), values: new Set(), words: new Set(), constructions: new Set() };
+/** The references in one piece of a bundle. Only the whole bundle tells which of its variables are globals. */
+interface PieceReferences {
+  /** Properties of the global object. */
+  globals: Map<string, string>;
+  /** Each with its first owner. */
+  variables: Map<string, string>;
+  declared: Set<string>;
+  owners: Map<string, Owner>;
+  names: Pick<References, (typeof NAME_KINDS)[number]>;
+}
+
+const NAME_KINDS = ["members", "values", "words", "constructions"] as const;
+const results = new PieceResults<PieceReferences>();
+
+/** Code without an owner does not count. */
+type Owners = Pick<Sources, "ownerOf" | "ownersWithin">;
+
+export function references(tree: AnyNode, sources: Owners): References {
+  return joined(ofPieces(tree, sources));
+}
+
+/** Those of the project and its packages alone. Variables of the SDK count as globals. */
+export function referencesOutsidePlatform(tree: AnyNode, sources: Owners): References {
+  return joined(ofPieces(tree, sources).filter(({ names }) => names.words.size > 0));
+}
+
+function ofPieces(tree: AnyNode, sources: Owners): PieceReferences[] {
+  return results.of(tree, (nodes) => referencesIn(nodes, sources), (root) => sources.ownersWithin(root));
+}
+
+function joined(pieces: PieceReferences[]): References {
+  const found: References = { globals: new Map(), possibleGlobals: new Set(), ...noNames() };
+  const declared = new Set<string>();
+  const passingOwners = new Set<string>();
+  for (const piece of pieces) {
+    for (const kind of NAME_KINDS) for (const name of piece.names[kind]) found[kind].add(name);
+    for (const name of piece.declared) declared.add(name);
+    for (const [name, owner] of piece.globals) addFirst(found.globals, name, owner);
+    for (const [name, owner] of piece.owners) if (owner.passesGlobalObject) passingOwners.add(name);
+  }
+  for (const { variables, owners } of pieces) {
+    // esbuild renames every variable that has the name of a global in use, so no scopes need to be followed.
+    for (const [name, owner] of variables) if (!declared.has(name)) addFirst(found.globals, name, owner);
+    for (const [name, { words }] of owners) {
+      if (passingOwners.has(name)) for (const word of words) found.possibleGlobals.add(word);
+    }
+  }
+  return found;
+}
+
+function noNames(): PieceReferences["names"] {
+  return { members: new Set(), values: new Set(), words: new Set(), constructions: new Set() };
+}
+
+function addFirst(owners: Map<string, string>, name: string, owner: string): void {
+  if (!owners.has(name)) owners.set(name, owner);
+}
+
+function referencesIn(nodes: readonly AnyNode[], sources: Owners): PieceReferences {
+  const found = noNames();
+  const globals = new Map<string, string>();
+  const variables = new Map<string, string>();
   const owners = new Map<string, Owner>();
   const declared = new Set<string>();
-  const variables: [name: string, owner: string][] = [];
   /** Identifiers that a parent, which is visited before them, has dealt with. */
   const taken = new Set<AnyNode | null | undefined>();
   const callees = new Set<AnyNode>();
-  const add = (name: string, owner: string): void => void (found.globals.has(name) || found.globals.set(name, owner));
 
-  for (const node of within(tree)) {
+  for (const node of nodes) {
     if (node.type === "Identifier" || node.type === "Literal") {
-      const owner = ownerOf(node);
+      const owner = sources.ownerOf(node);
       if (owner !== undefined && owner !== PLATFORM_OWNER) found.words.add(keyOf(node, false)!);
     }
     if (node.type === "NewExpression") found.constructions.add(constructionOf(node));
@@ -48,7 +105,7 @@ export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | u
     for (const label of labelsOf(node)) taken.add(label);
     const [object, keys] = readBy(node);
     const isWord = node.type === "Identifier" || (node.type === "Literal" && typeof node.value === "string");
-    const name = isWord || keys.length > 0 || object ? ownerOf(node) : undefined;
+    const name = isWord || keys.length > 0 || object ? sources.ownerOf(node) : undefined;
     if (name === undefined) continue;
     let owner = owners.get(name);
     if (!owner) owners.set(name, (owner = { words: new Set(), passesGlobalObject: false }));
@@ -60,22 +117,16 @@ export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | u
     }
     if (object?.type === "Identifier" && GLOBAL_OBJECTS.has(object.name)) {
       taken.add(object);
-      variables.push([object.name, name]);
-      for (const key of keys) add(key, name);
+      addFirst(variables, object.name, name);
+      for (const key of keys) addFirst(globals, key, name);
     }
     if (node.type === "Literal") owner.words.add(String(node.value));
     if (node.type !== "Identifier") continue;
-    variables.push([node.name, name]);
+    addFirst(variables, node.name, name);
     // The platform names each global that it uses.
     owner.passesGlobalObject ||= name !== PLATFORM_OWNER && GLOBAL_OBJECTS.has(node.name);
   }
-
-  // esbuild renames every variable that has the name of a global in use, so no scopes need to be followed.
-  for (const [name, owner] of variables) if (!declared.has(name)) add(name, owner);
-  for (const { words, passesGlobalObject } of owners.values()) {
-    if (passesGlobalObject) for (const word of words) found.possibleGlobals.add(word);
-  }
-  return found;
+  return { globals, variables, declared, owners, names: found };
 }
 
 /** The properties that a node reads by name, and the object if nothing else is done with it. */

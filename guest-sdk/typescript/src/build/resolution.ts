@@ -1,6 +1,7 @@
 // Which files of a package a bundle gets, and what they see in place of their surroundings in Node.js.
 
-import { type BuildContext, type BuildFailure, type BuildOptions, type BuildResult, context } from "esbuild";
+import { readFile } from "node:fs/promises";
+import { type BuildContext, type BuildFailure, type BuildOptions, type BuildResult, context, type Plugin } from "esbuild";
 
 const RESOLUTION: BuildOptions = {
   // The files for browsers use `fetch` and `crypto.subtle`, where those for Node.js use sockets and files.
@@ -30,11 +31,26 @@ if($ended.length)throw $ended[0]}`,
   },
 };
 
-/** Bundles one entry, as often as it is asked. It parses only the files that have changed. */
+/** esbuild keeps a parsed file even if `jsx` or `jsxImportSource` in tsconfig.json has changed. So such files differ in each build. */
+export function freshJsx(): Plugin {
+  let padding = "";
+  return {
+    name: "jsx",
+    setup(build) {
+      build.onEnd(() => void (padding += " "));
+      build.onLoad({ filter: /\.[jt]sx$/, namespace: "file" }, async ({ path, with: attributes }) => {
+        if (padding === "" || "type" in attributes) return undefined;
+        return { contents: Buffer.concat([await readFile(path), Buffer.from(padding)]), loader: "default" };
+      });
+    },
+  };
+}
+
+/** Bundles one entry, as often as it is asked. esbuild keeps the parsed files of packages, unless their package.json has a `type`. */
 export class ScriptBuilder {
   private readonly options: BuildOptions;
-  private context: Promise<BuildContext<{ write: false }>>;
-  private awaits = false;
+  private readonly context: Promise<BuildContext<{ write: false }>>;
+  private awaiting: Promise<BuildContext<{ write: false }>> | undefined;
 
   constructor(options: BuildOptions) {
     this.options = { ...options, ...RESOLUTION, conditions: [...RESOLUTION.conditions!, ...(options.conditions ?? [])], define: { ...options.define, ...RESOLUTION.define } };
@@ -45,16 +61,15 @@ export class ScriptBuilder {
     try {
       return await (await this.context).rebuild();
     } catch (error) {
-      if (this.awaits || !(error as Partial<BuildFailure>).errors?.some(({ text }) => text.startsWith("Top-level await"))) throw error;
-      await this.end();
-      this.awaits = true;
-      this.context = context({ ...this.options, ...AWAITING, write: false });
-      return this.build();
+      if (!(error as Partial<BuildFailure>).errors?.some(({ text }) => text.startsWith("Top-level await"))) throw error;
+      this.awaiting ??= context({ ...this.options, ...AWAITING, write: false });
+      return (await this.awaiting).rebuild();
     }
   }
 
   /** Until then, Node.js does not exit. */
   async end(): Promise<void> {
     await (await this.context).dispose();
+    await (await this.awaiting)?.dispose();
   }
 }

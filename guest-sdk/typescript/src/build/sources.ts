@@ -58,6 +58,16 @@ export class Sources {
     return this.runAt(node.start)?.source.owner;
   }
 
+  /** Differs if any part of a node gets another owner. */
+  ownersWithin({ start, end }: AnyNode): string {
+    let owners = "";
+    for (let at = Math.max(0, lastUpTo(this.runs, start)); at < this.runs.length && this.runs[at]!.offset < end; at++) {
+      const { offset, source } = this.runs[at]!;
+      owners += `${Math.max(0, offset - start)} ${source.owner ?? ""}\0`;
+    }
+    return owners;
+  }
+
   /** Undefined outside of the user's files. */
   placeOf(node: AnyNode): string | undefined {
     const run = this.runAt(node.start);
@@ -87,7 +97,7 @@ export class Sources {
         const last = entries.at(-1);
         if (line === 0 && !(last?.[0] === number + 2 && last[3] > 0)) continue;
         if (line > 0 && !files.includes(source.name)) files.push(source.name);
-        const added = insertions.slice(lastUpTo(insertions, begin) + 1, lastUpTo(insertions, offset) + 1);
+        const added = insertions.slice(lastUpTo(insertions, begin - 1) + 1, lastUpTo(insertions, offset) + 1);
         const column = added.reduce((sum, { text }) => sum + text.length, Math.max(0, offset - begin));
         entries.push([number + 2, column, line > 0 ? files.indexOf(source.name) : 0, line]);
       }

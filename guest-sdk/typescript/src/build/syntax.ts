@@ -1,61 +1,69 @@
 // Reads the syntax of a bundle, for the checks of the build.
 
-import { type AnyNode, type BlockStatement, parse, type Statement } from "acorn";
+import type { AnyNode } from "acorn";
 
-export interface Parsed {
-  code: string;
-  tree: AnyNode;
+/** A statement at the top of a bundle, or the code around those. A statement is the same object in each bundle that has it. */
+export interface Piece {
+  root: AnyNode;
+  /** Parents first. */
+  nodes: readonly AnyNode[];
 }
 
-/** Takes the statements at the beginning from an `earlier` bundle if they are the same. Packages come before the code that imports them. */
-export function treeOf(code: string, earlier?: Parsed): AnyNode {
-  const kept = earlier ? unchanged(code, earlier) : [];
-  const [begin, end] = [kept[0]?.start ?? 0, kept.at(-1)?.end ?? 0];
-  // With spaces in their place, all other nodes have the right offsets.
-  const tree = parse(code.slice(0, begin) + " ".repeat(end - begin) + code.slice(end), { ecmaVersion: "latest" });
-  if (kept.length > 0) blockOf(tree)!.body = [...kept, ...blockOf(tree)!.body];
-  return tree;
+const pieces = new WeakMap<AnyNode, Piece[]>();
+
+/** Notes the statements of a tree, so that the checks can reuse their results for them. */
+export function divide(tree: AnyNode, statements: readonly Piece[]): void {
+  const roots = new Set(statements.map(({ root }) => root));
+  pieces.set(tree, [{ root: tree, nodes: within(tree, (node) => roots.has(node)) }, ...statements.toReversed()]);
 }
 
-function unchanged(code: string, earlier: Parsed): Statement[] {
-  let same = 0;
-  while (same < code.length && code.charCodeAt(same) === earlier.code.charCodeAt(same)) same++;
-  // What follows a statement may belong to it, as an `else` does. So the next one has to be the same too.
-  return (blockOf(earlier.tree)?.body ?? []).filter(({ end }) => end <= same).slice(0, -1);
-}
+/** The results of one analysis for the pieces of bundles. */
+export class PieceResults<T> {
+  private readonly known = new WeakMap<Piece, { context: string; result: T }>();
 
-/** The body of `(() => { .. })()`, which esbuild puts around a bundle. */
-function blockOf(tree: AnyNode): BlockStatement | undefined {
-  const first = tree.type === "Program" ? tree.body.find((statement) => !("directive" in statement)) : undefined;
-  const callee = first?.type === "ExpressionStatement" && first.expression.type === "CallExpression" ? first.expression.callee : undefined;
-  return callee?.type === "ArrowFunctionExpression" && callee.body.type === "BlockStatement" ? callee.body : undefined;
+  /** `contextOf` MUST differ if anything but the piece's text can change the result. A result MUST NOT hold offsets. */
+  of(tree: AnyNode, analyse: (nodes: readonly AnyNode[]) => T, contextOf?: (root: AnyNode) => string): T[] {
+    return pieces.get(tree)!.map((piece) => {
+      const context = contextOf?.(piece.root) ?? "";
+      const known = this.known.get(piece);
+      if (known?.context === context) return known.result;
+      const result = analyse(piece.nodes);
+      this.known.set(piece, { context, result });
+      return result;
+    });
+  }
 }
 
 /** A bundle with packages has hundreds of thousands of nodes, and each check needs few kinds of them. */
-const indexes = new WeakMap<AnyNode, Map<string, AnyNode[]>>();
+const indexes = new PieceResults<Map<string, AnyNode[]>>();
+const gathered = new WeakMap<AnyNode, Map<string, AnyNode[]>>();
 
 /** The nodes of these types in a tree. */
 export function ofType<T extends AnyNode["type"]>(tree: AnyNode, ...types: T[]): Extract<AnyNode, { type: T }>[] {
-  let index = indexes.get(tree);
-  if (!index) {
-    indexes.set(tree, (index = new Map()));
-    for (const node of within(tree)) {
-      const others = index.get(node.type);
-      if (others) others.push(node);
-      else index.set(node.type, [node]);
-    }
+  if (!gathered.has(tree)) gathered.set(tree, new Map());
+  const lists = gathered.get(tree)!;
+  for (const type of types.filter((type) => !lists.has(type))) {
+    const nodes: AnyNode[] = [];
+    for (const index of indexes.of(tree, byType)) for (const node of index.get(type) ?? []) nodes.push(node);
+    lists.set(type, nodes);
   }
-  return ([] as AnyNode[]).concat(...types.map((type) => index.get(type) ?? [])) as Extract<AnyNode, { type: T }>[];
+  return ([] as AnyNode[]).concat(...types.map((type) => lists.get(type)!)) as Extract<AnyNode, { type: T }>[];
+}
+
+function byType(nodes: readonly AnyNode[]): Map<string, AnyNode[]> {
+  const index = new Map<string, AnyNode[]>();
+  for (const node of nodes) {
+    const others = index.get(node.type);
+    if (others) others.push(node);
+    else index.set(node.type, [node]);
+  }
+  return index;
 }
 
 export const FUNCTIONS = ["FunctionDeclaration", "FunctionExpression", "ArrowFunctionExpression"] as const;
 
-const walked = new WeakMap<AnyNode, AnyNode[]>();
-
 /** A node and all nodes in it, parents first, without recursion: generated code nests deeply. */
 export function within(root: AnyNode, isSkipped?: (node: AnyNode) => boolean): readonly AnyNode[] {
-  const known = isSkipped ? undefined : walked.get(root);
-  if (known) return known;
   const [found, waiting]: [AnyNode[], AnyNode[]] = [[], [root]];
   for (let node = waiting.pop(); node; node = waiting.pop()) {
     if (isSkipped?.(node)) continue;
@@ -71,7 +79,6 @@ export function within(root: AnyNode, isSkipped?: (node: AnyNode) => boolean): r
       }
     }
   }
-  if (!isSkipped && root.type === "Program") walked.set(root, found);
   return found;
 }
 

@@ -4,35 +4,21 @@ import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { Failure } from "./failure.js";
 import { withoutGoTrace } from "./go-tools.js";
-import { warmTypes } from "./warm-types.js";
+import type { WarmTypes } from "./warm-types.js";
 
-const STANDBY = new URL("./standby.js", import.meta.url).href;
-
-/** As `startTypecheck`, for a build that has time before it begins. */
-export function rehearseTypecheck(dir: string): () => Promise<void> {
-  const ready = warmTypes(dir).then((isClean) => (isClean ? async () => ((await isClean()) ? undefined : startTypecheck(dir)()) : startTypecheck(dir)));
-  return async () => (await ready)();
-}
-
-/** Starts the compiler's process. It reads the project when the returned function is called. */
-export function startTypecheck(dir: string): () => Promise<void> {
-  const isTyped = () => existsSync(join(dir, "tsconfig.json"));
-  if (!isTyped()) return async () => (isTyped() ? startTypecheck(dir)() : undefined);
+/** Throws the compiler's report. `warm` saves the start of a compiler if there is nothing to report. */
+export async function typecheck(dir: string, warm?: WarmTypes): Promise<void> {
+  const settings = join(dir, "tsconfig.json");
+  if (!existsSync(settings)) return;
   const compiler = compilerOf(dir);
-  if (!compiler) return async () => void process.stderr.write("types are not checked: run `npm install --save-dev typescript`\n");
-  const script = `await import(${JSON.stringify(STANDBY)}); await import(${JSON.stringify(pathToFileURL(compiler))});`;
-  const ended = promisify(execFile)(process.execPath, ["--input-type=module", "--eval", script, compiler, "--noEmit", "--pretty", "false"], { cwd: dir });
-  const errors = ended.then(() => "", ({ stdout, stderr, message }): string => stdout + stderr || message);
-  return async () => {
-    // If the process has died, its exit status says why.
-    ended.child.stdin!.on("error", () => {}).end(isTyped() ? "\n" : "");
-    const text = await errors;
-    if (text) throw new Failure(withHints(withPlainPlaces(text)));
-  };
+  if (!compiler) return void process.stderr.write("types are not checked: run `npm install --save-dev typescript`\n");
+  if (await warm?.isClean(settings)) return;
+  const ended = promisify(execFile)(process.execPath, [compiler, "--noEmit", "--pretty", "false"], { cwd: dir });
+  const report = await ended.then(() => "", ({ stdout, stderr, message }): string => stdout + stderr || message);
+  if (report) throw new Failure(withHints(withPlainPlaces(report)));
 }
 
 /** The project's own `tsc`, if it is installed. */

@@ -5,7 +5,7 @@
 // accepts a grant, but does not demand one.
 
 import type { AnyNode, Function as FunctionNode } from "acorn";
-import { ofType, within } from "./syntax.js";
+import { PieceResults, within } from "./syntax.js";
 
 /** The methods of a context that use an interface of the contract, and the host's function behind the global `fetch`. */
 const METHODS = { http: ["fetch", "startOpen"], response: ["header", "trailer"], secrets: ["secret"] };
@@ -15,14 +15,22 @@ export interface Uses {
   optional: string[];
 }
 
+const ALL_METHODS = new Set<string | undefined>(Object.values(METHODS).flat());
+
+/** The methods of a context that a piece of a bundle reads, and the functions that it defines. */
+interface PieceUses {
+  methods: (string | undefined)[];
+  functions: [name: string, value: FunctionNode][];
+}
+
+const results = new PieceResults<PieceUses>();
+
 /** `methods` are those of the services, as in the .proto files. */
 export function uses(tree: AnyNode, methods: readonly string[]): Uses {
-  const read = new Set<string | undefined>();
+  const pieces = results.of(tree, usesIn);
+  const read = new Set(pieces.flatMap((piece) => piece.methods));
   const functions = new Map<string | undefined, FunctionNode[]>();
-  for (const node of ofType(tree, "MemberExpression", "ObjectPattern")) for (const name of propertiesRead(node)) read.add(name);
-  for (const node of ofType(tree, "FunctionDeclaration", "VariableDeclarator", "MethodDefinition", "PropertyDefinition", "Property")) {
-    const [name, value] = definition(node);
-    if (!name || !isFunction(value)) continue;
+  for (const [name, value] of pieces.flatMap((piece) => piece.functions)) {
     if (!functions.has(name)) functions.set(name, []);
     functions.get(name)!.push(value);
   }
@@ -31,6 +39,17 @@ export function uses(tree: AnyNode, methods: readonly string[]): Uses {
   const wanted = new Set(methods.map(plain));
   const handlers = [...functions].flatMap(([name, found]) => (wanted.has(plain(name)) ? found : []));
   return { unused, optional: unused.includes("http") || fetches(handlers, functions) ? [] : ["http"] };
+}
+
+function usesIn(nodes: readonly AnyNode[]): PieceUses {
+  const found: PieceUses = { methods: [], functions: [] };
+  for (const node of nodes) {
+    if (node.type === "Identifier" || node.type === "Literal") continue;
+    for (const name of propertiesRead(node)) if (ALL_METHODS.has(name)) found.methods.push(name);
+    const [name, value] = definition(node);
+    if (name && isFunction(value)) found.functions.push([name, value]);
+  }
+  return found;
 }
 
 /** Follows the first parameter of the handlers, also into functions whose name is unique. */

@@ -11,33 +11,54 @@ type Program = Record<`get${(typeof CHECKS)[number] | "Declaration"}Diagnostics`
   getCompilerOptions(): { declaration?: boolean; composite?: boolean };
 };
 
+interface Snapshot {
+  getConfiguredProject(file: string): { program: Program };
+  dispose(): Promise<void>;
+}
+
 interface Compiler {
-  createSnapshot(options: { openProjects: string[] }): Promise<{ getConfiguredProject(file: string): { program: Program } }>;
+  createSnapshot(options: { openProjects: string[] }): Promise<Snapshot>;
   close(): Promise<void>;
 }
 
-/**
- * The result tells, once, whether the project as it is by then has no error. It is undefined if the project's TypeScript has no such
- * interface. Errors are left to `tsc`, whose report people know.
- */
-export async function warmTypes(dir: string): Promise<(() => Promise<boolean>) | undefined> {
-  const settings = join(dir, "tsconfig.json");
-  let compiler: Compiler;
-  try {
-    const { API } = await import(pathToFileURL(createRequire(settings).resolve("typescript/async")).href);
-    compiler = new API({ cwd: dir });
-  } catch {
-    return undefined;
+export class WarmTypes {
+  private compiler: Compiler | undefined;
+  /** The compiler keeps a parsed file as long as a snapshot has it. */
+  private last: Snapshot | undefined;
+
+  constructor(private readonly dir: string) {}
+
+  /**
+   * Whether the files of this tsconfig.json have no error now. It is also false if the project's TypeScript cannot tell. Errors are left to `tsc`,
+   * whose report people know.
+   */
+  async isClean(settings: string): Promise<boolean> {
+    try {
+      return await this.check(settings);
+    } catch {
+      this.end();
+      return false;
+    }
   }
-  // Each snapshot reads the files again, and parses those that no earlier one has.
-  const isClean = async (): Promise<boolean> => {
-    const { program } = (await compiler.createSnapshot({ openProjects: [settings] })).getConfiguredProject(settings);
+
+  end(): void {
+    this.compiler?.close().catch(() => {});
+    this.compiler = undefined;
+    this.last = undefined;
+  }
+
+  private async check(settings: string): Promise<boolean> {
+    const { API } = await import(pathToFileURL(createRequire(join(this.dir, "package.json")).resolve("typescript/async")).href);
+    this.compiler ??= new API({ cwd: this.dir }) as Compiler;
+    // Each snapshot reads the files again, and parses those that the last one does not have.
+    const snapshot = await this.compiler.createSnapshot({ openProjects: [settings] });
+    await this.last?.dispose();
+    this.last = snapshot;
+    const { program } = snapshot.getConfiguredProject(settings);
     const { declaration, composite } = program.getCompilerOptions();
     for (const check of declaration || composite ? [...CHECKS, "Declaration" as const] : CHECKS) {
       if ((await program[`get${check}Diagnostics`]()).length > 0) return false;
     }
     return true;
-  };
-  await isClean().catch(() => false);
-  return () => isClean().finally(() => compiler.close()).catch(() => false);
+  }
 }

@@ -26,7 +26,7 @@ use crate::static_files;
 
 /// In the private folder of the project.
 const DESCRIPTORS: &str = "descriptors.binpb";
-/// The lines to and from a standby builder, as in the SDK's `build/main.ts`.
+/// The lines to and from a standby builder, as in the SDK's `build/standby.ts`.
 const BUILD_AND_STAY: &[u8] = b"stay\n";
 const BUILT: &str = "stead: built";
 const FAILED: &str = "stead: failed";

@@ -12,8 +12,8 @@ import { readText } from "../../text-file.js";
 import type { Bundle } from "../bundle.js";
 import { Failure } from "../failure.js";
 import type { Project } from "../project.js";
-import { PLATFORM_OWNER } from "../sources.js";
-import { ends, within } from "../syntax.js";
+import { PLATFORM_OWNER, type Sources } from "../sources.js";
+import { ends, PieceResults } from "../syntax.js";
 
 /** The words that bring in data, and the options that each stands for. */
 const OPTIONS = new Map([
@@ -29,6 +29,7 @@ const WITH_REGION = /^[a-z]{2,3}-([A-Z][a-z]{3}(-[A-Z]{2})?|[A-Z]{2}|419|001|150
 /** More of those are a list for some other purpose. */
 const MOST_LOOSE_TAGS = 16;
 const TAKES_LOCALE = /^(toLocale(Date|Time)?String|localeCompare|(DateTime|Number|RelativeTime|List)Format|Collator|PluralRules|DisplayNames|Segmenter)$/;
+const ISO_CALENDAR = "iso8601";
 
 export interface Mentions {
   /** The tags in package.json. */
@@ -43,6 +44,11 @@ export interface Mentions {
   hasIsoCalendar: boolean;
 }
 
+type MentionKind = "word" | "loose" | "locale" | "calendar" | "numberingSystem";
+type Mention = [kind: MentionKind, text: string];
+
+const results = new PieceResults<Mention[]>();
+
 export function mentionsOf(project: Project, { tree, sources }: Bundle): Mentions {
   const settings = JSON.parse(readText(join(project.dir, "package.json"))).stead ?? {};
   const words = new Set(listOf(settings, "intl", '["timeZone", "currency"]'));
@@ -50,31 +56,38 @@ export function mentionsOf(project: Project, { tree, sources }: Bundle): Mention
   if (unknown !== undefined) throw new Failure(`package.json: "${unknown}" in "stead": { "intl" } is not one of ${[...OPTIONS.keys()].join(", ")}, a unit like "byte-per-second" or a name like "script Cher"`);
   const names = [...words].filter((word) => DISPLAY_NAME.test(word));
 
-  const [found, loose] = [new Set<string>(), new Set<string>()];
-  const own = { locale: found, defaultLocale: found, calendar: new Set<string>(), numberingSystem: new Set<string>() };
-  for (const node of within(tree)) {
+  const mentions = results.of(tree, (nodes) => mentionsIn(nodes, sources), (root) => sources.ownersWithin(root)).flat();
+  const all = (wanted: MentionKind): string[] => [...new Set(mentions.flatMap(([kind, text]) => (kind === wanted ? [text] : [])))];
+  for (const word of all("word")) words.add(word);
+  const loose = all("loose");
+  return {
+    listed: listOf(settings, "locales", '["de", "fr-CH"]'),
+    found: [...all("locale"), ...(loose.length <= MOST_LOOSE_TAGS ? loose : [])].sort(),
+    options: [...new Set([...[...words].flatMap(optionsOf), ...names])].sort(),
+    calendars: all("calendar").sort(),
+    numberingSystems: all("numberingSystem").sort(),
+    hasIsoCalendar: words.has(ISO_CALENDAR),
+  };
+}
+
+function mentionsIn(nodes: readonly AnyNode[], sources: Sources): Mention[] {
+  const mentions: Mention[] = [];
+  for (const node of nodes) {
     const word = node.type === "Identifier" ? node.name : stringOf(node);
     const [name, values] = namedValues(node);
     const owner = word !== undefined || values.length > 0 ? sources.ownerOf(node) : undefined;
     if (owner === undefined || owner === PLATFORM_OWNER) continue;
     const isOwn = !owner.startsWith("the package ");
-    if (word !== undefined) words.add(word);
-    if (word !== undefined && isOwn && WITH_REGION.test(word)) loose.add(word);
+    if (word !== undefined && (word === ISO_CALENDAR || optionsOf(word).length > 0)) mentions.push(["word", word]);
+    if (word !== undefined && isOwn && WITH_REGION.test(word)) mentions.push(["loose", word]);
     for (const value of values) {
       // A package may keep `Intl.DateTimeFormat` under another name.
-      if (TAKES_LOCALE.test(name) || (node.type === "NewExpression" && WITH_REGION.test(value))) found.add(value);
-      else if (isOwn && name === "setLocale") found.add(value);
-      else if (isOwn && Object.hasOwn(own, name)) own[name as keyof typeof own].add(value);
+      if (TAKES_LOCALE.test(name) || (node.type === "NewExpression" && WITH_REGION.test(value))) mentions.push(["locale", value]);
+      else if (isOwn && ["locale", "defaultLocale", "setLocale"].includes(name)) mentions.push(["locale", value]);
+      else if (isOwn && (name === "calendar" || name === "numberingSystem")) mentions.push([name, value]);
     }
   }
-  return {
-    listed: listOf(settings, "locales", '["de", "fr-CH"]'),
-    found: [...found, ...(loose.size <= MOST_LOOSE_TAGS ? loose : [])].sort(),
-    options: [...new Set([...[...words].flatMap(optionsOf), ...names])].sort(),
-    calendars: [...own.calendar].sort(),
-    numberingSystems: [...own.numberingSystem].sort(),
-    hasIsoCalendar: words.has("iso8601"),
-  };
+  return mentions;
 }
 
 function optionsOf(word: string): string[] {

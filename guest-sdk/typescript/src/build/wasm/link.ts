@@ -27,7 +27,7 @@ export function linkWasm(engine: Uint8Array, files: readonly WasmFile[]): { engi
     const names = files.map(({ name }) => name).join(" and ");
     throw new Failure(`with ${names}, the module has ${inMib(module.length)} of code, and the limit is ${inMib(MODULE_BYTES_MAX)}; compile for size, or import fewer files`);
   }
-  return { engine: withModule(engine, place, module), source: `{${sources.join()}}` };
+  return { engine: withModule(engine, place, [module]), source: `{${sources.join()}}` };
 }
 
 function sourceOf({ data, state, ...rest }: Linked): string {
