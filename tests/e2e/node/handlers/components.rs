@@ -85,6 +85,10 @@ async fn it_has_the_grants_and_limits_of_an_action() {
     }
     assert_eq!(host.services.get("/").await.status, 200);
     assert_eq!(host.services.get("/crash-late").await.text(), "whole");
+    // The body earns the time that the deadline lacks.
+    let body = "x".repeat(1_000_000);
+    let parsed = host.services.send(http::Method::POST, "/parse", "text/plain", body).await;
+    assert_eq!(parsed.text(), "1000000");
 
     for (version, words) in [("0.2.0", "`handle`"), ("0.3.0", "wasi:http/incoming-handler@0.2.x")] {
         let hollow = format!(

@@ -45,6 +45,12 @@ impl Guest for Site {
                 std::hint::spin_loop();
             },
             "count" => pieces.map(|piece| piece.len()).sum::<usize>().to_string(),
+            "parse" => {
+                let bytes: usize = pieces.map(|piece| piece.len()).sum();
+                let began = std::time::Instant::now();
+                while began.elapsed().as_millis() < 800 {}
+                bytes.to_string()
+            }
             "large" => "x".repeat(query.parse().expect("a number")),
             "variable" => std::env::var(query).unwrap_or_default(),
             "fetch" => {
