@@ -33,10 +33,6 @@ pub struct AnsweredBatch {
 }
 
 impl Flights {
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     pub fn len(&self) -> usize {
         self.0.len()
     }
