@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use stead_common::{CallChain, Repeater};
+use stead_registry::{DeployRequest, Rule};
 
 use crate::node::{TestNode, cart};
 
@@ -67,7 +68,20 @@ async fn every_key_takes_effect_once_however_many_an_entity_has_when_it_is_loade
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shared_key_is_reported_if_its_receipt_names_only_a_group() {
-    let node = TestNode::with(&["rates"]).await;
+    let node = TestNode::with(&[]).await;
+    let bytes = std::fs::read(stead_tests::files::guest("rates")).unwrap();
+    let upload = node.registry.upload("rates", bytes.into()).await.unwrap();
+    let without_grants = DeployRequest {
+        modules: vec![upload.record.digest],
+        plan: false,
+        force: false,
+        note: String::new(),
+        allow: Default::default(),
+        allow_each: Default::default(),
+        allow_breaks: vec![Rule::GrantMissing],
+        canary: None,
+    };
+    node.registry.deploy(without_grants).await.unwrap();
     let mut request = node.request("rates.v1.Shops", "Note", json!({"id": "ada"}));
     request.idempotency_key = Some("shared".into());
     let event = Repeater::Event { group: Repeater::group("shop/relay"), entity: 1, event: 1 };
