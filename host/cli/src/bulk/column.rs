@@ -114,6 +114,11 @@ impl FieldColumn {
                     }
                 }
             }
+            // The JSON of a duration has no member for its seconds.
+            CellValue::Json(json) if transcode::is_text_type(self.field.parent_message()) => {
+                return transcode::set_from_text(message, &self.path, json)
+                    .map_err(CellFault::Invalid);
+            }
             CellValue::Json(json) => self.field_json(&self.field, json, 0)?,
         };
         let wrap =
@@ -138,15 +143,9 @@ impl FieldColumn {
             return Err(CellFault::Invalid(what.into()));
         }
         let has_items = is_list && cell.contains(['[', ',', ';', '|', '\n']);
-        // Stead exports every message but a time as JSON, also one whose JSON is a string.
-        let mut is_string = matches!(self.field.kind(), Kind::Message(_)) && string(cell).is_some();
-        if is_string && self.reader.of == CellType::Text {
-            if self.reader.origin == CellOrigin::Unknown {
-                let what = "has quotes that may be those of JSON; remove them, or pass --exact to keep them";
-                return Err(CellFault::Invalid(what.into()));
-            }
-            is_string = self.reader.origin == CellOrigin::Export;
-        }
+        // Stead exports a field mask as JSON, and a duration too if it is deeply nested.
+        let is_string =
+            matches!(self.reader.of, CellType::Other | CellType::Duration) && cell.starts_with('"');
         if !self.is_object && !has_items && !is_string {
             return Ok(None);
         }

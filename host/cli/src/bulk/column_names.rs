@@ -1,7 +1,7 @@
 //! Matches names exactly first, and in a looser form only if that has one meaning.
 
 use anyhow::bail;
-use prost_reflect::{FieldDescriptor, MessageDescriptor};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::limits::FIELD_PATH_DEPTH_MAX;
 
@@ -40,7 +40,7 @@ pub fn column<'a>(typed: &str, columns: &[&'a str]) -> anyhow::Result<Option<&'a
     Ok(alike.pop())
 }
 
-/// `address.city` is a field of a field.
+/// `address.city` is a field of a field. So is `address_city`, if no field has that name.
 pub fn field_path(message: &MessageDescriptor, name: &str) -> Option<Vec<FieldDescriptor>> {
     if let Some((outer, rest)) = name.split_once('.')
         && name.matches('.').count() < FIELD_PATH_DEPTH_MAX
@@ -52,7 +52,37 @@ pub fn field_path(message: &MessageDescriptor, name: &str) -> Option<Vec<FieldDe
     {
         return Some([vec![outer], rest].concat());
     }
-    Some(vec![field(message, name)?])
+    if let Some(field) = field(message, name) {
+        return Some(vec![field]);
+    }
+    let mut paths = joined_paths(message, &name.to_ascii_lowercase(), 1);
+    if paths.len() == 1 { paths.pop() } else { None }
+}
+
+/// The fields whose column would have this name in the table of a view.
+fn joined_paths(
+    message: &MessageDescriptor,
+    name: &str,
+    depth: usize,
+) -> Vec<Vec<FieldDescriptor>> {
+    let mut paths = Vec::new();
+    for field in message.fields() {
+        let Some(rest) = name.strip_prefix(&field.name().to_ascii_lowercase()) else { continue };
+        if rest.is_empty() {
+            paths.push(vec![field]);
+        } else if let Some(rest) = rest.strip_prefix('_')
+            && let Kind::Message(inner) = field.kind()
+            && !field.is_list()
+            && !field.is_map()
+            && (inner.package_name() != "google.protobuf" || inner.name() == "Duration")
+            && depth < FIELD_PATH_DEPTH_MAX
+        {
+            for rest in joined_paths(&inner, rest, depth + 1) {
+                paths.push([vec![field.clone()], rest].concat());
+            }
+        }
+    }
+    paths
 }
 
 pub fn exact_field(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {

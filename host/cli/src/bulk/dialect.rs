@@ -26,6 +26,8 @@ pub struct CsvDialect {
     pub has_empty_texts: bool,
     pub has_backslashes: bool,
     has_null_escapes: bool,
+    /// If every cell has quotes, they do not tell a text from a mark for null.
+    has_only_quotes: bool,
     has_padding: bool,
     format: Option<ExactFormat>,
     nulls: Vec<String>,
@@ -69,6 +71,9 @@ impl CsvDialect {
             has_empty_texts: origin != CellOrigin::Unknown || !has_quoted_names,
             has_backslashes: false,
             has_null_escapes,
+            has_only_quotes: has_quoted_names
+                && (!is_export || !spelling.null.is_empty())
+                && format != Some(ExactFormat::Text),
             has_padding: origin == CellOrigin::Unknown && is_from_a_person && !has_rejected_lines,
             format,
             nulls: spelling.null.clone(),
@@ -77,7 +82,9 @@ impl CsvDialect {
 
     pub fn survey(&mut self, cell: &CsvCell) {
         self.has_backslashes |= cell.text.contains('\\');
-        self.has_null_escapes |= !cell.is_quoted && cell.text == NULL_ESCAPE;
+        self.has_null_escapes |=
+            self.nulls.is_empty() && !cell.is_quoted && cell.text == NULL_ESCAPE;
+        self.has_only_quotes &= cell.is_quoted;
     }
 
     fn may_have_escapes(&self) -> bool {
@@ -123,21 +130,29 @@ impl CsvDialect {
     /// Whether quotes in the file of rejected lines would change the cell's meaning, or hide its doubt.
     pub fn must_stay_bare(&self, cell: &CsvCell) -> bool {
         let text = self.text(cell);
-        let is_doubtful =
-            text.trim() != text || USUAL_NULLS.contains(&text) && !self.has_known_null();
-        self.is_null(cell) || !cell.is_quoted && is_doubtful
+        let is_doubtful = !cell.is_quoted && text.trim() != text || self.may_be_null(cell);
+        self.is_null(cell) || is_doubtful
     }
 
-    fn has_known_null(&self) -> bool {
-        !self.nulls.is_empty() || self.format == Some(ExactFormat::Text) && self.has_null_escapes
+    fn may_be_null(&self, cell: &CsvCell) -> bool {
+        let has_known_null = !self.nulls.is_empty()
+            || self.format == Some(ExactFormat::Text) && self.has_null_escapes;
+        (!cell.is_quoted || self.has_only_quotes)
+            && !has_known_null
+            && USUAL_NULLS.contains(&self.text(cell))
+    }
+
+    fn is_null_mark(&self, text: &str) -> bool {
+        self.nulls.iter().any(|mark| mark == text)
     }
 
     fn is_null(&self, cell: &CsvCell) -> bool {
         let text = self.text(cell);
         if cell.is_quoted {
-            return text.is_empty() && !self.has_empty_texts;
+            return text.is_empty() && !self.has_empty_texts
+                || self.has_only_quotes && self.is_null_mark(text);
         }
-        if self.nulls.iter().any(|mark| mark == text) {
+        if self.is_null_mark(text) {
             return true;
         }
         if self.format == Some(ExactFormat::Text) {
@@ -148,14 +163,14 @@ impl CsvDialect {
 
     /// A fault is the rest of a sentence that begins with the cell.
     pub fn value<'a>(&self, cell: &'a CsvCell, of: &CellType) -> Result<CellValue<'a>, CellFault> {
-        if self.is_null(cell) {
+        let mut text = self.text(cell);
+        // MySQL puts quotes around its date 0000-00-00.
+        if self.is_null(cell) || *of == CellType::Time && self.is_null_mark(text) {
             return Ok(CellValue::Null);
         }
-        let mut text = self.text(cell);
         let is_value =
             matches!(of, CellType::Enum(values) if values.get_value_by_name(text).is_some());
-        let may_be_null = !cell.is_quoted && !self.has_known_null() && !is_value;
-        if may_be_null && USUAL_NULLS.contains(&text) {
+        if self.may_be_null(cell) && !is_value {
             return Err(CellFault::Invalid(format!(
                 "may stand for null; pass --null '{text}' if it does, or else --null ''"
             )));

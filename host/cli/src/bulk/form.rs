@@ -193,7 +193,9 @@ impl RequestForm {
         let paths: Vec<_> = given.iter().map(|column| &column.path[..]).collect();
         for (_, name) in present.iter().filter(|(_, name)| columns.unknown.contains(*name)) {
             let name = clip(name, 100);
-            if !fill_all(&self.message, &paths) {
+            // `SELECT *` adds this column. Its entity may be of another type, so it does not fill the key.
+            let is_added = name == "entity_id" && self.key.is_some();
+            if !is_added && !fill_all(&self.message, &paths) {
                 let word = shell_word(name);
                 bail!(
                     "{}; pass --column {word}=FIELD or --ignore {word}",

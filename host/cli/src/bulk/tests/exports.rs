@@ -20,9 +20,9 @@ const COLUMNS: [(&str, &str); 13] = [
     ("sold", "bool"),
     ("data", "bytes"),
     ("shade", "enum"),
-    ("buyer", "json"),
-    ("wait", "json"),
-    ("note", "json"),
+    ("buyer_name", "text"),
+    ("wait_seconds", "integer"),
+    ("note", "text"),
     ("more", "json"),
 ];
 const PIECES: &str =
@@ -59,8 +59,8 @@ fn row() -> impl Strategy<Value = Vec<Value>> {
         any::<bool>().prop_map(Value::from).boxed(),
         prop_oneof![data, Just(json!("0x12"))].boxed(),
         select(vec![json!("DARK"), json!(7), json!(-7)]).boxed(),
-        text(0).prop_map(|name| json!({"name": name})).boxed(),
-        Just(json!("-1.500s")).boxed(),
+        text(0).prop_map(Value::from).boxed(),
+        any::<i32>().prop_map(Value::from).boxed(),
         text(0).prop_map(Value::from).boxed(),
         text(0).prop_map(|text| json!({"a": [text, null, 1.5]})).boxed(),
     ];
@@ -69,13 +69,30 @@ fn row() -> impl Strategy<Value = Vec<Value>> {
     values
 }
 
+/// A view has a column for each field of a nested message.
+fn member<'a>(column: &'a str, value: &Value) -> (&'a str, Value) {
+    match column.split_once('_') {
+        None => (column, value.clone()),
+        Some((outer, _)) if value.is_null() => (outer, Value::Null),
+        Some(("wait", _)) => ("wait", json!(format!("{value}s"))),
+        Some((outer, inner)) => (outer, json!({inner: value})),
+    }
+}
+
+#[test]
+fn all_columns_of_a_view_need_no_option() {
+    let file = r#"{"entity_id":"x","id":"a","wait_seconds":-1,"wait_nanos":-500000000,"buyer_number":0,"seller_number":null}"#;
+    items(file, &[]).has(&[json!({"id": "a", "wait": "-1.5s", "buyer": {}})]);
+    items("entity_id,name\na,A\n", &[]).is_refused("--column COLUMN=id");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
     fn whatever_stead_exports_it_imports_unchanged(rows in vec(row(), 1..8), width in 1..20_usize) {
         let columns: Vec<_> = COLUMNS.iter().take(width).map(|(name, kind)| (name.to_string(), *kind)).collect();
-        let request = |row: &Vec<Value>| columns.iter().map(|(name, _)| name).zip(row.clone()).collect();
+        let request = |row: &Vec<Value>| columns.iter().zip(row).map(|((name, _), value)| member(name, value)).collect();
         let requests: Vec<Value> = rows.iter().map(request).collect();
         let rows = rows.iter().map(|row| row.iter().map(Value::to_string).collect()).collect();
         let page = AdHocPage { rows, next_page_token: None };

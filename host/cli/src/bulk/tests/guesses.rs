@@ -88,6 +88,18 @@ fn a_cell_with_two_readings_is_rejected_until_its_option_is_passed() {
 }
 
 #[test]
+fn quotes_make_a_text_of_a_mark_for_null_unless_every_cell_has_them() {
+    let all = "\"id\",\"name\"\n\"a\",\"NULL\"\n";
+    items(all, &[]).rejects("--null");
+    items(all, &["--null=NULL"]).has(&[json!({"id": "a"})]);
+    items(&format!("{all}\"b\",NULL\n"), &["--null=NULL"])
+        .has(&[json!({"id": "a", "name": "NULL"}), json!({"id": "b"})]);
+    items("id,added\na,\"0000-00-00\"\n", &["--null=0000-00-00"]).has(&[json!({"id": "a"})]);
+    items("id,name\n\\N,a\\nb\n", &["--exact", "--null="])
+        .has(&[json!({"id": r"\N", "name": r"a\nb"})]);
+}
+
+#[test]
 fn errors_of_formulas_are_known_by_their_shape() {
     let named = |name| items(&format!("id,name\na,{name}\n"), &[]);
     for error in
