@@ -29,8 +29,8 @@ const BUDGETS: [f64; 8] =
 const TYPESCRIPT_BUDGETS: [[f64; 2]; 4] = [
     [1_240_000.0, 447_000.0],
     [465_000.0, 77_000.0],
-    [900_000.0, 420_000.0],
-    [1_400_000.0, 800_000.0],
+    [820_000.0, 420_000.0],
+    [1_295_000.0, 792_000.0],
 ];
 /// The share by which a count may be above its budget.
 const SPARE: f64 = 0.05;
