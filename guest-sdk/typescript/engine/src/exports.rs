@@ -166,7 +166,7 @@ impl action::Guest for Engine {
     fn handle(service: String, command: Command) -> action::Conclusion {
         ambient::let_clock_run();
         let handle = || sdk(atom!("action"), &[service.to_js()?, command::object()?]);
-        run(Some(command), handle).unwrap_or_else(crash)
+        heap::without_leftovers(|| run(Some(command), handle).unwrap_or_else(crash))
     }
 }
 

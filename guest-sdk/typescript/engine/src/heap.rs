@@ -14,6 +14,13 @@ use crate::allocator::{calloc, free, malloc, malloc_usable_size, realloc};
 const GROWTH_AFTER_CALL_BYTES: usize = 4 << 20;
 const GROWTH_DURING_CALL_BYTES: usize = 16 << 20;
 
+// In `quickjs/cycles.c`.
+unsafe extern "C" {
+    fn stead_set_old_objects_aside(runtime: *mut q::JSRuntime);
+    fn stead_collect_young_objects(runtime: *mut q::JSRuntime);
+    fn stead_collect_at_most_once(runtime: *mut q::JSRuntime, has_collected: &mut bool);
+}
+
 thread_local! {
     static RUNTIME: Cell<*mut q::JSRuntime> = const { Cell::new(null_mut()) };
     static AFTER_CALL: Growth = const { Growth(Cell::new(0)) };
@@ -87,6 +94,22 @@ pub fn collect_garbage() {
     // SAFETY: the runtime is never freed.
     unsafe { q::JS_RunGC(RUNTIME.get()) };
     AFTER_CALL.with(|growth| growth.0.set(0));
+}
+
+/// Runs the code, and then frees the cycles of garbage among the objects that it has made.
+pub fn without_leftovers<T>(code: impl FnOnce() -> T) -> T {
+    // SAFETY: the runtime is never freed.
+    unsafe { stead_set_old_objects_aside(RUNTIME.get()) };
+    let result = code();
+    // SAFETY: as above.
+    unsafe { stead_collect_young_objects(RUNTIME.get()) };
+    result
+}
+
+/// A parser calls this before each object that it makes, because it makes no garbage.
+pub fn collect_at_most_once(has_collected: &mut bool) {
+    // SAFETY: the runtime is never freed.
+    unsafe { stead_collect_at_most_once(RUNTIME.get(), has_collected) };
 }
 
 pub fn end_call() {
