@@ -429,15 +429,24 @@ async fn an_actions_effect_that_a_crash_has_hidden_from_an_erasure_is_dropped() 
     let mut erasure = empty_write(model("erased"));
     ending::complete_erasure(&mut erasure);
     node.journal.append(erasure).wait().await.unwrap();
+    // Of this erasure, only the entry in the log is left.
+    let salt = [1; 16];
+    let hashed = [&salt[..], model("purged").journal.as_str().as_bytes(), b"\0purged"].concat();
+    let hash = <sha2::Sha256 as sha2::Digest>::digest(hashed).into();
+    let entry = stead_journal::Erasure { at_ms: 2_000, hash, salt, life: None };
+    node.journal.add_erasure(&entry).await.unwrap();
+    let now_ms = stead_common::clock::unix_ms();
     let mut write = empty_write(Address::new(ACTIONS_JOURNAL, "t.Action/0"));
-    for (number, cause) in [(1, "erased"), (2, "kept")] {
+    for (number, cause, created_ms) in
+        [(1, "erased", now_ms), (2, "kept", 1_000), (3, "purged", 1_000)]
+    {
         let request = node.request(TWO, "Call", json!({"id": "t", "actions": [emit(cause)]}));
         let call = StoredCall {
             service: TWO.into(),
             method: "Call".into(),
             payload: request.payload,
             timeout_ms: 30_000,
-            created_ms: 1_000,
+            created_ms,
             cause: Some(model(cause).into()),
             ..StoredCall::default()
         };

@@ -4,8 +4,10 @@
 //! outbox repeats the check for an effect that has no failed attempt.
 
 use crate::entity::endings::erasures::{CauseErasedBy, begins_with_erasure, eraser_since};
+use crate::limits::IDEMPOTENCY_KEPT;
 use crate::outbox::effect::PendingEffect;
 use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
+use stead_common::clock;
 use stead_common::log::OPERATOR;
 use stead_journal::{Journal, StoreError};
 
@@ -17,8 +19,13 @@ pub(super) async fn drop_if_missed(
     let call = &effect.call;
     let Some(cause) = call.cause.as_deref() else { return Ok(false) };
     let is_checked = effect.tries > 0 || effect.was_dead_letter;
-    // An erasure removes the events before it searches for effects.
-    if is_checked || !begins_with_erasure(journal, cause).await? {
+    if is_checked {
+        return Ok(false);
+    }
+    // An erasure removes the events before it searches for effects. Its tombstone stays as long as receipts do.
+    let age_ms = clock::unix_ms().saturating_sub(call.created_ms);
+    let would_have_tombstone = age_ms < IDEMPOTENCY_KEPT.as_millis() as u64 / 2;
+    if would_have_tombstone && !begins_with_erasure(journal, cause).await? {
         return Ok(false);
     }
     // The check before the write came after `created_ms`, and found no erasure.
