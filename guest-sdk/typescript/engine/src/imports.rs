@@ -5,7 +5,7 @@ use crate::bindings::stead::function::{
 };
 use crate::convert::{FromJs, ToJs};
 use crate::js::{self, Atom, Js, Value};
-use crate::{ambient, command, library, protobuf, wasm};
+use crate::{ambient, bytes, command, library, protobuf, wasm};
 
 type Bytes = Vec<u8>;
 type Place = Vec<Bytes>;
@@ -37,9 +37,12 @@ pub fn engine() -> Js<Value> {
         runJobs() => js::run_jobs()?;
         wait(timeout_ms: Option<u32>) => tasks::wait(timeout_ms);
         utf8(text: String) => text.into_bytes();
-        textOf(bytes: Bytes) => String::from_utf8(bytes).ok();
     };
     engine?
+        .with(Atom::new("textOf"), Value::function(bytes::text_of)?)?
+        .with(Atom::new("lenientText"), Value::function(bytes::lenient_text)?)?
+        .with(Atom::new("indexOfBytes"), Value::function(bytes::index_of)?)?
+        .with(Atom::new("parseForm"), Value::function(bytes::parse_form)?)?
         .with(Atom::new("random"), Value::function(|[]| ambient::random())?)?
         .with(Atom::new("takeUnhandled"), Value::function(|[]| take_unhandled())?)?
         .with(Atom::new("useAmbient"), Value::function(ambient::follow)?)?

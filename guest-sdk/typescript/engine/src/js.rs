@@ -334,13 +334,21 @@ impl Value {
 
     /// A copy of a Uint8Array. Any JavaScript could free the original.
     pub fn to_bytes(&self) -> Option<Vec<u8>> {
+        unsafe { self.as_bytes() }.map(<[u8]>::to_vec).map_err(Thrown::catch).ok()
+    }
+
+    /// The bytes of a Uint8Array.
+    ///
+    /// # Safety
+    ///
+    /// No JavaScript may run while they are in use.
+    pub unsafe fn as_bytes(&self) -> Js<&[u8]> {
         let mut length = 0;
         let bytes = unsafe { q::JS_GetUint8Array(context(), &mut length, self.0) };
         if bytes.is_null() {
-            Thrown.catch();
-            return None;
+            return Err(Thrown);
         }
-        Some(unsafe { std::slice::from_raw_parts(bytes, length as _) }.to_vec())
+        Ok(unsafe { std::slice::from_raw_parts(bytes, length as _) })
     }
 
     fn as_ascii(&self) -> Option<&str> {
@@ -419,6 +427,13 @@ impl Value {
         let (value, flags) = (value.into_raw(), q::JS_PROP_C_W_E as _);
         status(unsafe { q::JS_DefinePropertyValue(context(), self.0, name.0, value, flags) })?;
         Ok(self)
+    }
+
+    pub fn define_at(&self, index: u32, value: Self) -> Js<()> {
+        let value = value.into_raw();
+        let flags = q::JS_PROP_C_W_E as _;
+        status(unsafe { q::JS_DefinePropertyValueUint32(context(), self.0, index, value, flags) })?;
+        Ok(())
     }
 
     pub fn call(&self, values: &[Self]) -> Js<Self> {

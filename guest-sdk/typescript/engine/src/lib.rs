@@ -5,6 +5,7 @@
 
 mod allocator;
 mod ambient;
+mod bytes;
 mod command;
 mod contract;
 mod convert;
