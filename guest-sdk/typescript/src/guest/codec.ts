@@ -3,7 +3,7 @@
 import type { Field, MessageType } from "../protobuf/types.js";
 import { engine } from "./engine.js";
 
-export const { prepare, textOf, utf8, watchMessages } = engine;
+export const { lenientText, prepare, textOf, utf8, watchMessages } = engine;
 
 export const messageTypes: MessageType[] = [];
 

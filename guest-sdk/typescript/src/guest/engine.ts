@@ -14,6 +14,10 @@ export interface Engine extends Codec {
   readonly host: Omit<Host, "now">;
   print(text: string): void;
   printError(text: string): void;
+  /** As `indexOf` of a string. */
+  indexOfBytes(bytes: Uint8Array, wanted: Uint8Array, from: number): number;
+  /** Reads the format application/x-www-form-urlencoded. */
+  parseForm(text: string): [name: string, value: string][];
   /** The build puts a library into the component if its name is in the bundle. */
   library(name: `stead:library/${string}`, values: readonly (string | Uint8Array)[]): Uint8Array<ArrayBuffer>;
   /** Calls a function of an imported .wasm file: see `engine/src/wasm.rs`. */

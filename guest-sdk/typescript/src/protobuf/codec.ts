@@ -21,6 +21,11 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
+/** Invalid bytes become U+FFFD. A byte order mark stays. */
+export function lenientText(bytes: Uint8Array): string {
+  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
+}
+
 const FIELDS = new WeakMap<object, () => readonly Field[]>();
 
 /** All that have been declared. */

@@ -7,6 +7,25 @@ process.env["TZ"] = "UTC";
 
 await sameAsNode(new URL("./node/cases.js", import.meta.url));
 
+describe("the engine's stack and heap", () => {
+  let engine: InEngine;
+  beforeAll(() => void (engine = inEngine(new URL("./node/limits.js", import.meta.url))), 300_000);
+
+  test("the cycles of an action's garbage are freed at its end, and no others", () => {
+    for (const counts of [[1, 0], [2, 1, 0], [3, 2, 1, 0]]) expect(engine.run("cycles")).toEqual({ value: { isFreed: true, counts } });
+  });
+
+  test("JSON that is nested too deeply gives an error that code can catch", () => {
+    expect(engine.run("nested", 4096)).toEqual({ value: [1, 1, 8192, 8192] });
+    const refused = { value: Array(4).fill("RangeError: JSON is nested more than 4096 levels deep") };
+    for (const depth of [4097, 100_000]) expect(engine.run("nested", depth)).toEqual(refused);
+  });
+
+  test("a reviver gets the source of each primitive", () => {
+    expect(engine.run("sources", '{"a": [1.0, "é", {"b": null}]}')).toEqual({ value: { a: ["1.0", '"é"', { b: "null" }] } });
+  });
+});
+
 describe("what a function does not have", () => {
   let engine: InEngine;
   beforeAll(() => void (engine = inEngine(new URL("./node/unavailable.js", import.meta.url))), 300_000);

@@ -25,3 +25,6 @@ export function requestOf(method: string, url: string, payload: Uint8Array, body
 export function partsOf({ status, headers, body }: Response): Parts {
   return { status, headers: Array.from(headers, ([name, value]) => headerOf(name, value)), body: body ?? undefined };
 }
+
+/** Node shows a body only as a stream. */
+export const encodedText: (response: Response, charactersMax: number) => Uint8Array | undefined = () => undefined;

@@ -1,6 +1,6 @@
 // One request of an HTTP handler, from the host's message to the end of the response.
 
-import { partsOf, requestOf } from "#messages";
+import { encodedText, partsOf, requestOf } from "#messages";
 import { CommandContext } from "../../context.js";
 import { type Answer, type Command, NONE } from "../../contract.js";
 import type { Loop } from "../../loop.js";
@@ -22,6 +22,8 @@ type Send = (piece: Partial<HandlerResponse>) => Promise<unknown>;
 
 /** A larger body leaves in pieces. */
 const WHOLE_BYTES_MAX = 1024 * 1024;
+/** A character takes at most three bytes. */
+const WHOLE_CHARACTERS_MAX = WHOLE_BYTES_MAX / 3;
 const PIECE_BYTES = 256 * 1024;
 
 /** The last read of each request's body. */
@@ -36,6 +38,9 @@ export async function respond(app: App, context: HttpContext, { payload }: Comma
   try {
     const response: unknown = await app.fetch(request, context, context);
     if (!(response instanceof Response)) throw new TypeError(`the handler's fetch must return a Response, not ${response === null ? "null" : typeof response}`);
+    const encoded = !HttpContext.pending(context) && encodedText(response, WHOLE_CHARACTERS_MAX);
+    if (encoded) return { tag: "reply", val: encoded };
+
     const parts = partsOf(response);
     const { status, headers, body } = parts;
     const isWhole = !body || (body instanceof Uint8Array && body.length <= WHOLE_BYTES_MAX);

@@ -27,10 +27,15 @@ export interface HandlerResponse {
 }
 
 const REQUEST = "stead.web.v1.HandlerRequest";
+const RESPONSE = "stead.web.v1.HandlerResponse";
+
+/** A header's value whose bytes are the same in UTF-8. */
+export const ASCII = /^[^\x80-\uffff]*$/;
 
 const headerType = (value: "bytes" | "string") => message<Header<unknown>, string>("stead.web.v1.Header", () => [[1, "name", "string"], [2, "value", value]]);
 const headersType = <V>(header: MessageType<Header<unknown>>) => message<{ headers: Header<V>[] }, string>(REQUEST, () => [[5, "headers", header, "repeated"]]);
 const Header = headerType("bytes");
+const TextHeader = headerType("string");
 
 /** It leaves out the headers, which many routes never read. */
 export const HandlerRequest = message<HandlerRequest, string>(REQUEST, () => [
@@ -43,16 +48,21 @@ export const HandlerRequest = message<HandlerRequest, string>(REQUEST, () => [
   [8, "clientAddress", "string"],
 ]);
 export const RequestHeaders = headersType<Uint8Array>(Header);
-const TextHeaders = headersType<string>(headerType("string"));
+const TextHeaders = headersType<string>(TextHeader);
 
-export const HandlerResponse = message<HandlerResponse, string>("stead.web.v1.HandlerResponse", () => [
+export const HandlerResponse = message<HandlerResponse, string>(RESPONSE, () => [
   [1, "status", "uint32"],
   [2, "headers", Header, "repeated"],
   [3, "body", "bytes"],
   [4, "more", "bool"],
 ]);
+export const TextResponse = message<{ status: number; headers: Header<string>[]; body: string }, string>(RESPONSE, () => [
+  [1, "status", "uint32"],
+  [2, "headers", TextHeader, "repeated"],
+  [3, "body", "string"],
+]);
 
-for (const type of [HandlerRequest, TextHeaders, HandlerResponse]) prepare(type as MessageType);
+for (const type of [HandlerRequest, TextHeaders, HandlerResponse, TextResponse]) prepare(type as MessageType);
 
 /** The headers of an encoded request. Each character of a value is one byte. */
 export function headersIn(payload: Uint8Array): Header<string>[] {

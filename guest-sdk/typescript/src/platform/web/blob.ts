@@ -14,6 +14,15 @@ function rounded(value: number): number {
   return Math.abs(number % 1) === 0.5 ? 2 * Math.round(number / 2) : Math.round(number);
 }
 
+/** The parts of a Blob that the platform makes, which need neither checks nor a copy. */
+class Owned {
+  constructor(readonly bytes: Uint8Array) {}
+}
+
+export function fileWith(bytes: Uint8Array, name: string, type: string): File {
+  return new File(new Owned(bytes), name, { type });
+}
+
 export class Blob {
   #bytes: Uint8Array;
   readonly #type: string;
@@ -22,7 +31,12 @@ export class Blob {
     contentsOf = (blob) => blob.#bytes;
   }
 
-  constructor(parts: Iterable<unknown> = [], options: BlobPropertyBag | undefined = undefined) {
+  constructor(parts: Iterable<unknown> | Owned = [], options: BlobPropertyBag | undefined = undefined) {
+    if (parts instanceof Owned) {
+      this.#bytes = parts.bytes;
+      this.#type = typeOf(options?.type);
+      return;
+    }
     const given = sequence(parts, "the parts of a Blob").map((part) => (part instanceof Blob || isBufferSource(part) ? part : `${part}`));
     const { endings = "transparent", type } = dictionary(options, "the options of a Blob");
     const isNative = oneOf(endings, ["transparent", "native"], "endings") === "native";
@@ -78,9 +92,9 @@ export class File extends Blob {
   readonly #name: string;
   readonly #lastModified: number;
 
-  constructor(parts: Iterable<unknown>, name: string, options: FilePropertyBag | undefined = undefined) {
+  constructor(parts: Iterable<unknown> | Owned, name: string, options: FilePropertyBag | undefined = undefined) {
     required(arguments.length, 2, "File");
-    super(sequence(parts, "the parts of a File"), options);
+    super(parts instanceof Owned ? parts : sequence(parts, "the parts of a File"), options);
     this.#name = scalars(name);
     const time = options?.lastModified;
     this.#lastModified = time === undefined ? Date.now() : Math.trunc(+time) || 0;

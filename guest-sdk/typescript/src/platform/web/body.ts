@@ -1,14 +1,15 @@
 // The body of a Request or Response.
 
 import { utf8 } from "#codec";
+import { engine } from "../../guest/engine.js";
 import { Blob, contentsOf } from "./blob.js";
 import { DECODED } from "./decoded.js";
-import { FormData } from "./form-data.js";
+import type { Fields } from "./fields.js";
+import { FormData, formWith } from "./form-data.js";
 import type { Headers } from "./headers.js";
 import { bytesOf, expose, isBufferSource, isObject, joined } from "./idl.js";
-import { contentType, mimeText } from "./mime.js";
+import { contentType, mimeText, trimmed } from "./mime.js";
 import { fromMultipart, toMultipart } from "./multipart.js";
-import { parseForm } from "./percent.js";
 import { URLSearchParams } from "./search-params.js";
 import { isDisturbed, ReadableStream, streamOf, TransformStream } from "./streams.js";
 import { lenientText, withoutMark } from "./utf8.js";
@@ -19,72 +20,80 @@ const TEXT = "text/plain;charset=UTF-8";
 /** The bytes of the streams that were made of them. Middleware copies a response as `new Response(response.body, response)`. */
 const BYTES = new WeakMap<Stream, Uint8Array>();
 
-/** Bytes become a stream only if somebody asks for one. */
+/** Text becomes bytes, and bytes become a stream, only if somebody asks for that. */
 export class Content {
-  #stream: Stream | undefined;
-  #isTaken = false;
-  /** They are shared, and never changed. Undefined if the content was given as a stream, and so cannot be sent twice. */
-  readonly bytes: Uint8Array | undefined;
+  private made: Stream | undefined;
+  private isTaken: true | undefined;
+  private whole: string | Uint8Array | undefined;
 
-  constructor(source: Uint8Array | Stream) {
-    if (source instanceof Uint8Array) this.bytes = source;
-    else this.#stream = source;
+  constructor(source: string | Uint8Array | Stream) {
+    if (typeof source === "string" || source instanceof Uint8Array) this.whole = source;
+    else this.made = source;
+  }
+
+  /** They are shared, and never changed. Undefined if the content was given as a stream, and so cannot be sent twice. */
+  get bytes(): Uint8Array | undefined {
+    if (typeof this.whole === "string") this.whole = utf8(this.whole);
+    return this.whole;
   }
 
   get stream(): Stream {
-    if (this.#stream) return this.#stream;
-    this.#stream = streamOf(() => this.bytes!.slice());
-    BYTES.set(this.#stream, this.bytes!);
-    if (this.#isTaken) void this.#stream.getReader().cancel();
-    return this.#stream;
+    if (this.made) return this.made;
+    this.made = streamOf(() => this.bytes!.slice());
+    BYTES.set(this.made, this.bytes!);
+    if (this.isTaken) void this.made.getReader().cancel();
+    return this.made;
   }
 
   get isUsed(): boolean {
-    return this.#stream ? isDisturbed(this.#stream) : this.#isTaken;
+    return this.made ? isDisturbed(this.made) : this.isTaken === true;
   }
 
   mustBeUsable(): void {
-    if (this.isUsed || this.#stream?.locked) throw new TypeError("Body is unusable: Body has already been read");
+    if (this.isUsed || this.made?.locked) throw new TypeError("Body is unusable: Body has already been read");
   }
 
-  /** What there is to send: the bytes, if they are known. */
-  source(): Uint8Array | Stream {
-    this.mustBeUsable();
-    return this.bytes ?? BYTES.get(this.#stream!) ?? this.#stream!;
+  /** The text or the bytes to send, if they are known, and else the stream. */
+  source(): string | Uint8Array | Stream {
+    if (this.made || this.isTaken) this.mustBeUsable();
+    return this.whole ?? BYTES.get(this.made!) ?? this.made!;
   }
 
   copy(): Content {
     this.mustBeUsable();
-    if (!this.#stream) return new Content(this.bytes!);
-    const [kept, given] = this.#stream.tee();
-    if (DECODED.has(this.#stream)) DECODED.add(kept).add(given);
-    this.#stream = kept;
+    if (!this.made) return new Content(this.bytes!);
+    const [kept, given] = this.made.tee();
+    if (DECODED.has(this.made)) DECODED.add(kept).add(given);
+    this.made = kept;
     return new Content(this.bytes ?? given);
   }
 
   /** Leaves this one used. */
   move(): Content {
     this.mustBeUsable();
-    this.#isTaken = true;
+    this.isTaken = true;
     if (this.bytes) {
-      void this.#stream?.getReader().cancel();
+      void this.made?.getReader().cancel();
       return new Content(this.bytes);
     }
-    return new Content(this.#stream!.pipeThrough(new TransformStream<Uint8Array, Uint8Array>()));
+    return new Content(this.made!.pipeThrough(new TransformStream<Uint8Array, Uint8Array>()));
   }
 
-  /** The caller owns the result. */
-  async read(): Promise<Uint8Array<ArrayBuffer>> {
+  /** The result may be `bytes`. */
+  read(): Uint8Array | Promise<Uint8Array> {
     this.mustBeUsable();
-    this.#isTaken = true;
-    if (!this.#stream) return this.bytes!.slice();
-    const chunks: Uint8Array[] = [];
-    for (const reader = this.#stream.getReader(); ; ) {
-      const { done, value } = await reader.read();
-      if (done) return joined(chunks);
-      if (!(value instanceof Uint8Array)) throw new TypeError("the stream of a body must give Uint8Arrays");
-      chunks.push(value);
-    }
+    this.isTaken = true;
+    return this.made ? readAll(this.made) : this.bytes!;
+  }
+}
+
+async function readAll(stream: Stream): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  for (const reader = stream.getReader(); ; ) {
+    const { done, value } = await reader.read();
+    if (done) return joined(chunks);
+    if (!(value instanceof Uint8Array)) throw new TypeError("the stream of a body must give Uint8Arrays");
+    chunks.push(value);
   }
 }
 
@@ -107,15 +116,15 @@ function sourceOf(body: unknown): [Uint8Array | Stream, string?] {
 }
 
 /** Adds the content type to the headers, unless they have one. */
-export function extract(body: unknown, headers: Headers): Content {
+export function extract(body: unknown, headers: Fields): Content {
   if (typeof body === "string") {
-    if (!headers.has("content-type")) headers.set("content-type", TEXT);
-    return new Content(utf8(body));
+    headers["content-type"] ??= TEXT;
+    return new Content(body);
   }
   const [source, type] = sourceOf(body);
   const content = new Content(source);
   content.mustBeUsable();
-  if (type && !headers.has("content-type")) headers.set("content-type", type);
+  if (type) headers["content-type"] ??= trimmed(type);
   return content;
 }
 
@@ -123,6 +132,10 @@ export interface Message {
   headers: Headers;
   content: Content | null;
 }
+
+const read = ({ content }: Message) => content?.read() ?? new Uint8Array();
+const owned = (bytes: Uint8Array, { content }: Message) => (bytes === content?.bytes ? bytes.slice() : (bytes as Uint8Array<ArrayBuffer>));
+const typeOf = ({ headers }: Message) => contentType(headers.get("content-type"));
 
 export class Body {
   readonly #message: Message;
@@ -144,45 +157,35 @@ export class Body {
   }
 
   async arrayBuffer(): Promise<ArrayBuffer> {
-    return (await this.#read()).buffer;
+    return owned(await read(this.#message), this.#message).buffer;
   }
 
   async bytes(): Promise<Uint8Array> {
-    return await this.#read();
+    return owned(await read(this.#message), this.#message);
   }
 
   async text(): Promise<string> {
-    return withoutMark(lenientText(await this.#read()));
+    return withoutMark(lenientText(await read(this.#message)));
   }
 
   async json(): Promise<unknown> {
-    return JSON.parse(withoutMark(lenientText(await this.#read())));
+    return JSON.parse(withoutMark(lenientText(await read(this.#message))));
   }
 
   async blob(): Promise<Blob> {
-    const bytes = await this.#read();
-    const type = this.#type();
+    const bytes = await read(this.#message);
+    const type = typeOf(this.#message);
     return new Blob([bytes], { type: type ? mimeText(type) : "" });
   }
 
   async formData(): Promise<FormData> {
-    const bytes = await this.#read();
-    const type = this.#type();
+    const bytes = await read(this.#message);
+    const type = typeOf(this.#message);
     if (type?.essence === "multipart/form-data") return fromMultipart(bytes, type.parameters.get("boundary"));
     if (type?.essence !== "application/x-www-form-urlencoded") {
       throw new TypeError('Content-Type was not one of "multipart/form-data" or "application/x-www-form-urlencoded".');
     }
-    const form = new FormData();
-    for (const [name, value] of parseForm(lenientText(bytes))) form.append(name, value);
-    return form;
-  }
-
-  #read(): Promise<Uint8Array<ArrayBuffer>> | Uint8Array<ArrayBuffer> {
-    return this.#message.content?.read() ?? new Uint8Array();
-  }
-
-  #type(): ReturnType<typeof contentType> {
-    return contentType(this.#message.headers.get("content-type"));
+    return formWith(engine.parseForm(lenientText(bytes)));
   }
 }
 expose(Body, "Body");

@@ -5,6 +5,8 @@ import { iterable, type Pair, withOnly } from "./pairs.js";
 export type Entry = Pair<string | File>;
 
 export let entriesOf: (form: FormData) => readonly Entry[];
+/** The form takes the list, whose texts must be well formed. */
+export let formWith: (entries: Entry[]) => FormData;
 
 function entry(name: string, value: unknown, filename: string | undefined): Entry {
   if (!(value instanceof Blob)) {
@@ -21,6 +23,11 @@ export class FormData {
 
   static {
     entriesOf = (form) => form.#list;
+    formWith = (entries) => {
+      const form = new FormData();
+      form.#list = entries;
+      return form;
+    };
     iterable(this, "FormData", entriesOf);
   }
 

@@ -1,56 +1,34 @@
 // As in Node, no name is forbidden: a server may set `cookie` and read `set-cookie`.
 
-import { expose, isObject, required } from "./idl.js";
-import { TOKEN, trimmed } from "./mime.js";
-import { byName, iterable, type Pair, pairsOf } from "./pairs.js";
+import { combined, type Fields, listOf, nameOf, noFields, put, readFields, valueOf } from "./fields.js";
+import { expose, INTERNAL, isObject, required } from "./idl.js";
+import { iterable, type Pair } from "./pairs.js";
 
 /** Forbids changes, as for the headers of a fetched response. */
 export let freeze: (headers: Headers) => Headers;
 export let copyOf: (headers: Headers) => Headers;
-/** The headers of lines that the host has checked. */
-export let trusted: (lines: readonly { name: string; value: string }[]) => Headers;
-/** A line for each value, in the order in which the names were added. */
-export let linesOf: <T>(headers: Headers, lineOf: (name: string, value: string) => T) => T[];
+/** The headers' own fields, to be read only. */
+export let fieldsIn: (headers: Headers) => Fields;
+/** New fields, from any argument that the constructor takes. */
+export let fieldsFrom: (init: unknown) => Fields;
+let changedFields: (headers: Headers) => Fields;
 
-/** Valid names, each with its lower case. The interpreter finds a name much faster than it checks one. */
-const NAMES = new Map<unknown, string>();
-const NAMES_MAX = 256;
-/** A value that is valid, and needs no trimming. */
-const PLAIN = /^[!-~][ -~]*$/;
-
-function nameOf(value: unknown): string {
-  const known = NAMES.get(value);
-  if (known) return known;
-  const name = `${value}`;
-  if (!TOKEN.test(name)) throw new TypeError(`${JSON.stringify(name)} is an invalid header name`);
-  if (NAMES.size < NAMES_MAX) NAMES.set(name, name.toLowerCase());
-  return name.toLowerCase();
-}
-
-function valueOf(name: string, value: unknown): string {
-  if (typeof value === "string" && PLAIN.test(value) && !value.endsWith(" ")) return value;
-  const text = trimmed(`${value}`);
-  // The value may be a key, so the error does not show it.
-  if (/[\0\r\n\u0100-\uffff]/.test(text)) throw new TypeError(`the value of the header ${name} has a line break, a zero or a character beyond U+00FF`);
-  return text;
-}
-
-const combined = (name: string, values: readonly string[]) => (values.length === 1 ? values[0]! : values.join(name === "cookie" ? "; " : ", "));
-
-/** Copies of headers share their lists, so none is changed. */
-function put(values: Map<string, readonly string[]>, name: string, value: string): void {
-  const earlier = values.get(name);
-  values.set(name, earlier ? [...earlier, value] : [value]);
+function sortedPairs(fields: Fields): Pair[] {
+  const pairs: Pair[] = [];
+  for (const name of Object.keys(fields).sort()) {
+    if (name === "set-cookie") for (const value of listOf(fields[name])) pairs.push([name, value]);
+    else pairs.push([name, combined(name, fields[name]!)]);
+  }
+  return pairs;
 }
 
 export class Headers {
-  #values = new Map<string, readonly string[]>();
+  readonly #fields: Fields;
   #sorted: Pair[] | undefined;
   #isFrozen = false;
 
   static {
-    const pairs = ([name, values]: Pair<readonly string[]>) => (name === "set-cookie" ? values : [combined(name, values)]).map((value): Pair => [name, value]);
-    iterable(this, "Headers", (owner) => (owner.#sorted ??= [...owner.#values].sort(byName).flatMap(pairs)));
+    iterable(this, "Headers", (owner) => (owner.#sorted ??= sortedPairs(owner.#fields)));
     freeze = (headers) => {
       headers.#isFrozen = true;
       return headers;
@@ -60,74 +38,59 @@ export class Headers {
       copy.#isFrozen = headers.#isFrozen;
       return copy;
     };
-    trusted = (lines) => {
-      const headers = new Headers();
-      for (let at = 0; at < lines.length; at++) put(headers.#values, lines[at]!.name, lines[at]!.value);
-      return headers;
+    fieldsIn = (headers) => headers.#fields;
+    fieldsFrom = (init) => {
+      if (init === undefined) return noFields();
+      if (!isObject(init)) throw new TypeError("headers must be an object, or a list of names and values");
+      if (#fields in init && Reflect.get(init, Symbol.iterator) === Reflect.get(Headers.prototype, Symbol.iterator)) {
+        return Object.assign(noFields(), init.#fields);
+      }
+      return readFields(init);
     };
-    linesOf = (headers, lineOf) => {
-      const lines: ReturnType<typeof lineOf>[] = [];
-      headers.#values.forEach((values, name) => {
-        for (let at = 0; at < values.length; at++) lines.push(lineOf(name, values[at]!));
-      });
-      return lines;
+    changedFields = (headers) => {
+      if (headers.#isFrozen) throw new TypeError("these headers are immutable; change a copy: new Headers(headers)");
+      headers.#sorted = undefined;
+      return headers.#fields;
     };
   }
 
-  constructor(init: object | undefined = undefined) {
-    if (init === undefined) return;
-    if (!isObject(init)) throw new TypeError("headers must be an object, or a list of names and values");
-    if (#values in init && Reflect.get(init, Symbol.iterator) === Reflect.get(Headers.prototype, Symbol.iterator)) {
-      init.#values.forEach((values, name) => this.#values.set(name, values));
-      return;
-    }
-    const pairs = pairsOf(init, "Headers");
-    for (let at = 0; at < pairs.length; at++) this.#add(pairs[at]![0], pairs[at]![1]);
+  constructor(init: object | typeof INTERNAL | undefined = undefined, fields?: Fields) {
+    this.#fields = init === INTERNAL ? fields! : fieldsFrom(init);
   }
 
   append(name: string, value: string): void {
     required(arguments.length, 2, "Headers.append");
-    this.#add(name, value);
+    const key = nameOf(name);
+    const text = valueOf(key, value);
+    put(changedFields(this), key, text);
   }
 
   delete(name: string): void {
     required(arguments.length, 1, "Headers.delete");
-    this.#changed().delete(nameOf(name));
+    delete changedFields(this)[nameOf(name)];
   }
 
   get(name: string): string | null {
     required(arguments.length, 1, "Headers.get");
     const key = nameOf(name);
-    const values = this.#values.get(key);
-    return values ? combined(key, values) : null;
+    const values = this.#fields[key];
+    return values === undefined ? null : combined(key, values);
   }
 
   getSetCookie(): string[] {
-    return [...(this.#values.get("set-cookie") ?? [])];
+    return [...listOf(this.#fields["set-cookie"])];
   }
 
   has(name: string): boolean {
     required(arguments.length, 1, "Headers.has");
-    return this.#values.has(nameOf(name));
+    return this.#fields[nameOf(name)] !== undefined;
   }
 
   set(name: string, value: string): void {
     required(arguments.length, 2, "Headers.set");
     const key = nameOf(name);
     const text = valueOf(key, value);
-    this.#changed().set(key, [text]);
-  }
-
-  #add(name: unknown, value: unknown): void {
-    const key = nameOf(name);
-    const text = valueOf(key, value);
-    put(this.#changed(), key, text);
-  }
-
-  #changed(): Map<string, readonly string[]> {
-    if (this.#isFrozen) throw new TypeError("these headers are immutable; change a copy: new Headers(headers)");
-    this.#sorted = undefined;
-    return this.#values;
+    changedFields(this)[key] = text;
   }
 }
 expose(Headers, "Headers");

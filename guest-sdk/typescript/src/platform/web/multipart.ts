@@ -1,9 +1,10 @@
 // The format multipart/form-data, in both directions.
 
 import { utf8 } from "#codec";
+import { engine } from "../../guest/engine.js";
 import { fromBase64 } from "./base64.js";
-import { contentsOf, File } from "./blob.js";
-import { entriesOf, FormData } from "./form-data.js";
+import { contentsOf, fileWith } from "./blob.js";
+import { entriesOf, type Entry, type FormData, formWith } from "./form-data.js";
 import { joined } from "./idl.js";
 import { trimmed } from "./mime.js";
 import { percentDecoded } from "./percent.js";
@@ -11,22 +12,14 @@ import { fromCodes, lenientText } from "./utf8.js";
 
 const withCrLf = (text: string) => text.replace(/\r\n?|\n/g, "\r\n");
 const quoted = (name: string) => `"${name.replace(/[\r\n"]/g, encodeURIComponent)}"`;
+const latin1 = (text: string) => Uint8Array.from(text, (character) => character.charCodeAt(0));
 
-/** Makes a search for these bytes, which gives -1 if it finds none. It is Horspool's, so it skips most bytes of a large file. */
-function searchFor(text: string): (bytes: Uint8Array, from: number) => number {
-  const wanted = Uint8Array.from(text, (character) => character.charCodeAt(0));
-  const last = wanted.length - 1;
-  const skips = new Uint32Array(256).fill(wanted.length);
-  for (let at = 0; at < last; at++) skips[wanted[at]!] = last - at;
-  return (bytes, from) => {
-    for (let at = from, end = bytes.length - last; at < end; at += skips[bytes[at + last]!]!) {
-      let same = 0;
-      while (same <= last && bytes[at + same] === wanted[same]) same++;
-      if (same > last) return at;
-    }
-    return -1;
-  };
-}
+const EMPTY_LINE = latin1("\r\n\r\n");
+const DASH = 0x2d;
+const CR = 0x0d;
+const LF = 0x0a;
+/** The head of a part as browsers write it, if nothing in it is escaped. */
+const PLAIN_HEAD = /^Content-Disposition: form-data; name="([^"%\r]*)"(?:; filename="([^"%\r]*)")?(?:\r\nContent-Type: ([!-~]+))?$/;
 
 /** The body, and its content type. */
 export function toMultipart(form: FormData): [Uint8Array, string] {
@@ -38,7 +31,7 @@ export function toMultipart(form: FormData): [Uint8Array, string] {
   // Math.random can be predicted, so a value could hold the boundary on purpose.
   let boundary: string;
   do boundary = `stead-form-${Math.random().toFixed(16).slice(2)}`;
-  while (parts.some(([, contents]) => searchFor(boundary)(contents, 0) >= 0));
+  while (parts.some(([, contents]) => engine.indexOfBytes(contents, utf8(boundary), 0) >= 0));
   const [opening, lineEnd] = [utf8(`--${boundary}\r\n`), utf8("\r\n")];
   const body = joined([...parts.flatMap((part) => [opening, ...part, lineEnd]), utf8(`--${boundary}--\r\n`)]);
   return [body, `multipart/form-data; boundary=${boundary}`];
@@ -50,22 +43,29 @@ function malformed(reason: string): never {
 
 export function fromMultipart(bytes: Uint8Array, boundary: string | undefined): FormData {
   if (!boundary) malformed("its content type has no boundary");
-  const [nextBoundary, nextEmptyLine] = [searchFor(`\r\n--${boundary}`), searchFor("\r\n\r\n")];
-  const pairAt = (at: number) => fromCodes(bytes.subarray(at, at + 2));
-  const form = new FormData();
-  const first = searchFor(`--${boundary}`)(bytes, 0);
+  const delimiter = latin1(`\r\n--${boundary}`);
+  const entries: Entry[] = [];
+  const first = engine.indexOfBytes(bytes, delimiter.subarray(2), 0);
   if (first < 0) malformed("the boundary does not occur");
-  for (let at = first + boundary.length + 2; pairAt(at) !== "--"; ) {
-    const end = nextBoundary(bytes, at);
-    const headEnd = nextEmptyLine(bytes, at);
-    if (pairAt(at) !== "\r\n" || headEnd < 0 || end < headEnd + 2) malformed("a part is cut off");
-    addPart(form, lenientText(bytes.subarray(at + 2, headEnd)), bytes.subarray(headEnd + 4, end));
+  for (let at = first + boundary.length + 2; bytes[at] !== DASH || bytes[at + 1] !== DASH; ) {
+    const end = engine.indexOfBytes(bytes, delimiter, at);
+    const headEnd = engine.indexOfBytes(bytes, EMPTY_LINE, at);
+    if (bytes[at] !== CR || bytes[at + 1] !== LF || headEnd < 0 || end < headEnd + 2) malformed("a part is cut off");
+    const head = lenientText(bytes.subarray(at + 2, headEnd));
+    const contents = bytes.subarray(headEnd + 4, end);
+    const plain = PLAIN_HEAD.exec(head);
+    entries.push(plain ? entryOf(plain[1]!, contents, plain[2], plain[3]) : parsePart(head, contents));
     at = end + boundary.length + 4;
   }
-  return form;
+  return formWith(entries);
 }
 
-function addPart(form: FormData, head: string, raw: Uint8Array): void {
+function entryOf(name: string, contents: Uint8Array, filename: string | undefined, type = "text/plain"): Entry {
+  // A view would keep the whole body in memory.
+  return [name, filename === undefined ? lenientText(contents) : fileWith(contents.slice(), filename, type)];
+}
+
+function parsePart(head: string, raw: Uint8Array): Entry {
   const headers = new Map<string, string>();
   for (const line of head.split("\r\n")) {
     const colon = line.indexOf(":");
@@ -83,5 +83,5 @@ function addPart(form: FormData, head: string, raw: Uint8Array): void {
   const filename = extended === undefined ? parameters.get("filename") : lenientText(percentDecoded(extended));
   const contents = headers.get("content-transfer-encoding")?.toLowerCase() === "base64" ? fromBase64(fromCodes(raw)) : raw;
   if (!contents) malformed("a part has invalid base64");
-  form.append(name, filename === undefined ? lenientText(contents) : new File([contents], filename, { type: headers.get("content-type") ?? "text/plain" }));
+  return entryOf(name, contents, filename, headers.get("content-type"));
 }

@@ -2,7 +2,6 @@
 
 import { utf8 } from "#codec";
 import type { Pair } from "./pairs.js";
-import { lenientText } from "./utf8.js";
 
 /** The percent-encode sets of the URL Standard. */
 export const SETS = {
@@ -40,15 +39,6 @@ export function percentDecoded(text: string): Uint8Array {
     if (value >= 0) at += 2;
   }
   return bytes.subarray(0, length);
-}
-
-export function parseForm(text: string): Pair[] {
-  const decoded = (part: string) => (part.includes("%") ? lenientText(percentDecoded(part)) : part);
-  const entries = text.replaceAll("+", " ").split("&").filter(Boolean);
-  return entries.map((entry) => {
-    const at = entry.indexOf("=");
-    return at < 0 ? [decoded(entry), ""] : [decoded(entry.slice(0, at)), decoded(entry.slice(at + 1))];
-  });
 }
 
 export function formText(pairs: readonly Pair[]): string {

@@ -1,6 +1,6 @@
 import { AbortSignal } from "./abort.js";
 import { Body, extract, type Message } from "./body.js";
-import { copyOf, Headers } from "./headers.js";
+import { copyOf, fieldsFrom, Headers } from "./headers.js";
 import { dictionary, expose, INSPECT, INTERNAL, isObject, oneOf, required } from "./idl.js";
 import { TOKEN } from "./mime.js";
 
@@ -65,7 +65,8 @@ function stateFrom(input: unknown, init: Partial<RequestInit & Record<Choice, un
   const url = source ? undefined : urlOf(input);
   if (url?.username || url?.password) throw new TypeError("a Request cannot have a URL with credentials: send the header authorization");
   const { body = null, headers, method, signal, referrer, integrity, keepalive } = init;
-  const state: State = { ...DEFAULTS, url: url?.href ?? "", followed: null, content: null, ...(source && fieldsOf(source)), headers: new Headers(headers === undefined ? source?.headers : headers) };
+  const fields = fieldsFrom(headers === undefined ? source?.headers : headers);
+  const state: State = { ...DEFAULTS, url: url?.href ?? "", followed: null, content: null, ...(source && fieldsOf(source)), headers: new Headers(INTERNAL, fields) };
   if (source && Object.values(init).some((value) => value !== undefined)) Object.assign(state, { referrer: DEFAULTS.referrer, referrerPolicy: "" });
   for (const name of Object.keys(CHOICES) as Choice[]) {
     if (init[name] !== undefined) state[name] = oneOf(init[name], CHOICES[name], `the option ${name}`);
@@ -80,7 +81,7 @@ function stateFrom(input: unknown, init: Partial<RequestInit & Record<Choice, un
   if (state.cache === "only-if-cached" && state.mode !== "same-origin") throw new TypeError('the cache "only-if-cached" needs the mode "same-origin"');
   if (state.mode === "no-cors" && !/^(GET|HEAD|POST)$/.test(state.method)) throw new TypeError(`the mode "no-cors" does not allow ${state.method}`);
   if ((body !== null || state.content) && /^(GET|HEAD)$/.test(state.method)) throw new TypeError("Request with GET/HEAD method cannot have body.");
-  state.content = body === null ? (state.content?.move() ?? null) : extract(body, state.headers);
+  state.content = body === null ? (state.content?.move() ?? null) : extract(body, fields);
   if (body !== null && !state.content!.bytes) {
     if (init.duplex === undefined) throw new TypeError('a Request whose body is a stream needs the option duplex: "half"');
     if (state.keepalive) throw new TypeError("a Request whose body is a stream cannot have the option keepalive");
@@ -105,7 +106,8 @@ export class Request extends Body {
   }
 
   constructor(input: unknown, init: RequestInit | undefined = undefined) {
-    required(arguments.length, 1, "Request");
+    // `arguments` would cost each request an object, and undefined is no URL either.
+    if (input === undefined) required(0, 1, "Request");
     const state = input === INTERNAL ? (init as unknown as State) : stateFrom(input, dictionary(init, "the options of a Request"));
     super(state);
     this.#state = state;

@@ -1,16 +1,33 @@
-import { utf8 } from "#codec";
 import { Body, Content, extract, type Message } from "./body.js";
-import { copyOf, freeze, Headers } from "./headers.js";
-import { dictionary, expose, INSPECT, required } from "./idl.js";
+import type { Fields } from "./fields.js";
+import { copyOf, fieldsFrom, fieldsIn, freeze, Headers } from "./headers.js";
+import { dictionary, expose, INSPECT, INTERNAL, required } from "./idl.js";
 import { NULL_BODY, REDIRECTS } from "./statuses.js";
 
-interface State extends Message {
-  type: ResponseType;
-  url: string;
-  redirected: boolean;
-  status: number;
-  statusText: string;
+/** The state of a Response. It inherits the values that are seldom set. */
+class State implements Message {
+  type!: ResponseType;
+  url!: string;
+  redirected!: boolean;
+  statusText!: string;
+  content!: Content | null;
+  private made: Headers | undefined;
+
+  constructor(
+    public status: number,
+    public fields: Fields,
+  ) {}
+
+  get headers(): Headers {
+    return (this.made ??= new Headers(INTERNAL, this.fields));
+  }
+
+  set headers(headers: Headers) {
+    this.made = headers;
+    this.fields = fieldsIn(headers);
+  }
 }
+Object.assign(State.prototype, { type: "default", url: "", redirected: false, statusText: "", content: null });
 
 /** A response that its constructor would not make. */
 export let responseWith: (state: Partial<State>) => Response;
@@ -34,13 +51,14 @@ export class Response extends Body {
 
   constructor(body: unknown = null, init: ResponseInit | undefined = undefined) {
     const { headers, status = 200, statusText = "" } = dictionary(init, "the options of a Response");
-    const state: State = { type: "default", url: "", redirected: false, status: status & 0xffff, statusText: `${statusText}`, headers: new Headers(headers), content: null };
-    if (state.status < 200 || state.status > 599) throw new RangeError(`the status of a Response must be 200 to 599, not ${status}`);
-    if (state.statusText && !/^[\t -~\x80-\xff]*$/.test(state.statusText)) throw new TypeError("the statusText of a Response has a character that HTTP forbids");
-    if (body !== null) {
-      mustAllowBody(state.status);
-      state.content = extract(body, state.headers);
+    const state = new State(status & 0xffff, fieldsFrom(headers));
+    if (status !== 200 || statusText !== "") {
+      state.statusText = `${statusText}`;
+      if (state.status < 200 || state.status > 599) throw new RangeError(`the status of a Response must be 200 to 599, not ${status}`);
+      if (!/^[\t -~\x80-\xff]*$/.test(state.statusText)) throw new TypeError("the statusText of a Response has a character that HTTP forbids");
+      if (body !== null) mustAllowBody(state.status);
     }
+    if (body !== null) state.content = extract(body, state.fields);
     super(state);
     this.#state = state;
   }
@@ -60,9 +78,10 @@ export class Response extends Body {
     const text = JSON.stringify(data) as string | undefined;
     if (text === undefined) throw new TypeError("Value is not JSON serializable");
     const response = new Response(null, init);
-    mustAllowBody(response.status);
-    response.#state.content = new Content(utf8(text));
-    if (!response.headers.has("content-type")) response.headers.set("content-type", "application/json");
+    const state = response.#state;
+    if (init) mustAllowBody(state.status);
+    state.content = new Content(text);
+    state.fields["content-type"] ??= "application/json";
     return response;
   }
 

@@ -1,6 +1,7 @@
+import { engine } from "../../guest/engine.js";
 import { expose, isObject, required, scalars } from "./idl.js";
 import { byName, iterable, type Pair, pairsOf, withOnly } from "./pairs.js";
-import { formText, parseForm } from "./percent.js";
+import { formText } from "./percent.js";
 
 /** Makes parameters show the query of a URL, and tells the URL of their changes. */
 export let follow: (parameters: URLSearchParams, query: string, changed: () => void) => void;
@@ -12,14 +13,15 @@ export class URLSearchParams {
   static {
     iterable(this, "URLSearchParams", (owner) => owner.#list);
     follow = (parameters, query, changed) => {
-      parameters.#list = parseForm(query);
+      parameters.#list = engine.parseForm(query);
       parameters.#changed = changed;
     };
   }
 
   constructor(init: string | object = "") {
     if (!isObject(init)) {
-      this.#list = parseForm(scalars(init).replace(/^\?/, ""));
+      const text = `${init}`;
+      this.#list = engine.parseForm(text[0] === "?" ? text.slice(1) : text);
       return;
     }
     const list = pairsOf(init, "URLSearchParams").map(([name, value]): Pair => [scalars(name), scalars(value)]);

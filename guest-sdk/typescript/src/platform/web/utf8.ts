@@ -1,6 +1,6 @@
-// UTF-8 that may be damaged or cut off. The engine decodes what is valid.
+// UTF-8 that may be damaged or cut off.
 
-import { textOf } from "#codec";
+export { lenientText } from "#codec";
 
 /** The bytes of the character that begins with this one; 0 if none does. */
 function lengthOf(lead: number): number {
@@ -20,24 +20,6 @@ function spanAt(bytes: Uint8Array, at: number): number {
     most = 0xbf;
   }
   return span;
-}
-
-/** With U+FFFD for what is invalid. A byte order mark stays. */
-export function lenientText(bytes: Uint8Array): string {
-  const valid = textOf(bytes);
-  if (valid !== null) return valid;
-  const parts: string[] = [];
-  let begin = 0;
-  for (let at = 0; at < bytes.length; ) {
-    const span = bytes[at]! < 0x80 ? 1 : spanAt(bytes, at);
-    if (span !== lengthOf(bytes[at]!)) {
-      parts.push(at > begin ? textOf(bytes.subarray(begin, at))! : "");
-      begin = at + span;
-    }
-    at += span;
-  }
-  parts.push(textOf(bytes.subarray(begin))!);
-  return parts.join("\ufffd");
 }
 
 /** How many bytes at the end begin a character that more bytes could complete. */

@@ -86,25 +86,47 @@ export function objectsThatShareShapes() {
   return objects.map((object) => JSON.stringify([{ ...object }, Object.getOwnPropertyNames(object)])).reduce(digest, 0);
 }
 
-export function searches() {
-  const next = numbers(11);
+export function searches(seed = 11) {
+  const next = numbers(seed);
   const pick = (list) => list[next(list.length)];
-  const atoms = ["a", "B", "k", "é", "😀", "\\n", ".", "\\d", "\\s", "\\w", "[a-c]", "[^a]", "[K-Z€]"];
-  const assertions = ["^", "^", "$", "\\b", "(?=a)", "(?!b)", "(?<=a)", "(?<!^)"];
+  const atoms = ["a", "B", "k", "é", "😀", "\\n", ".", "\\d", "\\s", "\\w", "[a-c]", "[^a]", "[K-Z€]", "\\S", "[^]", "[?-`]"];
+  const assertions = ["^", "^", "$", "\\b", "(?=a)", "(?!b)", "(?<=a)", "(?<!^)", "(?=(a+|B))", "(?!\\w*k)", "(?<=a+|k)"];
   const term = (depth) => {
     if (next(4) === 0) return pick(assertions);
     const atom = depth > 0 && next(3) === 0 ? `(${pick(["", "?:"])}${pattern(depth - 1)})` : pick(atoms);
-    return atom + pick(["", "", "", "?", "*", "+", "*?", "{2}", "{0,2}"]);
+    return atom + pick(["", "", "", "?", "*", "+", "*?", "{2}", "{0,2}", "{2,}", "{1,3}"]);
   };
-  const pattern = (depth) => Array.from({ length: 1 + next(2) }, () => Array.from({ length: 1 + next(2) }, () => term(depth)).join("")).join("|");
+  const pattern = (depth) => Array.from({ length: 1 + next(3) }, () => Array.from({ length: 1 + next(2) }, () => term(depth)).join("")).join("|");
   const text = () => Array.from({ length: next(9) }, () => pick([..."aAbBkK1 \né€"])).join("");
   return Array.from({ length: 1_500 }, () => {
-    const expression = new RegExp(pattern(2), pick(["g", "gi", "gm", "gu", "giu", "gy"]));
+    const expression = new RegExp(pattern(2), pick(["g", "gi", "gm", "gu", "giu", "gy", "gs"]));
     const found = [text(), text(), `😀${text()}`].map((it) => [...it.matchAll(expression)].map((match) => [match.index, ...match]));
     // V8 also tries the middle of a surrogate pair, against the standard.
     const compared = found.map((matches, at) => matches.filter(([index]) => !(expression.unicode && at === 2 && index === 1)));
-    return `${expression} ${digest(0, JSON.stringify(compared))}`;
+    const others = [text().split(expression), text().replace(expression, "<$&>"), expression.test(text()), expression.lastIndex];
+    return `${expression} ${digest(0, JSON.stringify([compared, others]))}`;
   });
+}
+
+export const repetitionsGiveBackWholeCharacters = () => [/(.+)(.)/u, /(.+)(.)/, /([😀-😎]{1,3})(\S)/u, /(\p{L}*)(.)/iu].map((pattern) => pattern.exec("é😀😁😂").slice());
+
+export function changesOfRegExpAreSeen() {
+  const run = () => [/a/dgimsuy.flags, /b/.test("a"), "xay".split(/b/)];
+  const { exec } = RegExp.prototype;
+  const changes = { dotAll: { get: () => false }, exec: { value: (text) => exec.call(/a/, text) } };
+  return Object.entries(changes).map(([name, change]) => {
+    const original = Object.getOwnPropertyDescriptor(RegExp.prototype, name);
+    Object.defineProperty(RegExp.prototype, name, change);
+    const changed = run();
+    Object.defineProperty(RegExp.prototype, name, original);
+    return [changed, run()];
+  });
+}
+
+export function aCharacterThatNamesASymbolStaysText() {
+  const first = (text) => text[0];
+  const symbols = [Symbol(first("þ!")), Symbol.for(first("ð!"))];
+  return [...symbols.map(String), ...["þ!", "ð!"].map((text) => [{ [first(text)]: 1 }, new Set([text.slice(0, 1)]).has(first(text))])];
 }
 
 export function aComparatorThatThrowsLosesNoItem() {

@@ -119,3 +119,22 @@ export async function aRequestTakesTheBodyAndSignalOfAnother() {
   controller.abort("why");
   return [first.bodyUsed, await second.text(), await copy.text(), second.signal.reason, copy.signal.reason, attempt(() => new Request(first))];
 }
+
+export function headersTakeAnyName() {
+  const headers = new Headers([["__proto__", "a"], ["10", ""], ["9", "b "], ["10", "c"]]);
+  return [[...new Headers(headers)], headers.has("constructor"), headers.get("__proto__")];
+}
+
+export async function aCloneSharesNothingWithItsResponse() {
+  const response = new Response("é\ud800", { status: 201, statusText: "Made", headers: { A: "1", a: "2" } });
+  const clone = response.clone();
+  clone.headers.append("a", "3");
+  new Uint8Array(await clone.arrayBuffer()).fill(0);
+  return [clone.status, clone.statusText, [...clone.headers], [...response.headers], await response.text()];
+}
+
+export function formsWithOddEscapesAreRead() {
+  const headers = { "content-type": "application/x-www-form-urlencoded" };
+  const texts = ["&&a&=&=b&c==d&", "a+b=%2B+%2b", "%=%4&%4g=%%41", "a=%C3%A9%C3&%FF%ED%A0%80=%F0%9F%98", "é=€", "a=%00%EF%BB%BF"];
+  return Promise.all(texts.map(async (text) => entriesOf(await new Response(text, { headers }).formData())));
+}
