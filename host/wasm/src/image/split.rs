@@ -15,6 +15,8 @@ pub const WASM_PAGE_BYTES: usize = 64 * limits::KIB;
 /// The size that an interpreter's code declares if it can. That covers the static variables of QuickJS, and constant
 /// addresses within the declared size need no bounds checks.
 const DECLARED_PAGES: usize = 16;
+/// The most pages that addresses of 32 bits reach.
+const ADDRESSABLE_PAGES: usize = 1 << 16;
 /// Sections of a component.
 const CUSTOM: u8 = 0;
 const CORE_MODULE: u8 = 1;
@@ -144,7 +146,9 @@ pub fn split_interpreter<'a>(
     let others = MemorySizes::beside(data.memory_bytes, &outer)?;
     let is_plain =
         inner.iter().any(|(id, content)| *id == MEMORY && content.starts_with(&ONE_PLAIN_MEMORY));
-    let bytes_min = if is_plain {
+    // A smaller declared size would hide an invalid one from the validator.
+    let is_addressable = data.memory_bytes / WASM_PAGE_BYTES <= ADDRESSABLE_PAGES;
+    let bytes_min = if is_plain && is_addressable {
         others.imported_max.max(DECLARED_PAGES * WASM_PAGE_BYTES).min(data.memory_bytes)
     } else {
         data.memory_bytes

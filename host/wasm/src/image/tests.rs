@@ -201,6 +201,7 @@ fn the_declared_size_of_an_interpreter_is_unique_and_satisfies_its_libraries() {
     assert_eq!(declared_pages("50", "(memory 16)"), Some(17));
     assert_eq!(declared_pages("50", r#"(import "env" "memory" (memory 30))"#), Some(30));
     assert_eq!(declared_pages("50 60", ""), Some(50));
+    assert_eq!(declared_pages("65537", ""), Some(65_537));
     assert_eq!(declared_pages("3", ""), Some(3));
     assert_eq!(declared_pages("3", "(memory 3)"), None);
     assert_eq!(declared_pages("50", "(memory 0)"), None);
