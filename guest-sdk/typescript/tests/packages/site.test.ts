@@ -61,6 +61,8 @@ describe.each([
   test.each(["plain", "\xe9", "\xc3\xa9"])("the header %j keeps its bytes, and cookies keep their lines", async (name) => {
     const { headers } = await site().fetch("/headers", { headers: { "x-name": name } });
     expect([headers.get("x-name"), headers.getSetCookie()]).toEqual([name, ["a=1", "b=2"]]);
+    const text = await site().fetch("/name", { headers: { "x-name": name } });
+    expect([text.headers.get("x-name"), await text.text()]).toEqual([name, "é€"]);
   });
 
   test("a file that is larger than a message passes both ways", async () => {

@@ -60,6 +60,8 @@ app.get("/headers", (c) => {
   return new Response(null, { status: 204, headers: headers as [string, string][] });
 });
 
+app.get("/name", (c) => c.text("é€", 200, { "x-name": c.req.header("x-name")! }));
+
 app.post("/upload", async (c) => c.body(await ((await c.req.parseBody())["file"] as File).arrayBuffer(), 201));
 
 app.post("/echo", (c) => new Response(c.req.raw.body));
