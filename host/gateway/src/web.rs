@@ -184,7 +184,9 @@ impl<'a> WebExchange<'a> {
         self.of_error = routes.with_answer_metadata.then(Arc::default);
         if sender == SiteSender::OtherForm && !handler.settings.takes_cross_site_forms {
             self.grant = Box::pin(self.ask_for_grant(handler)).await;
-            if !self.grant.as_ref().is_some_and(|grant| grant.admits_form(&parts.headers)) {
+            let is_granted =
+                self.grant.as_ref().is_some_and(|grant| grant.admits_form(&parts.headers));
+            if !(is_granted && Box::pin(self.refuses_strangers(handler)).await) {
                 return Err(pages::refusal_of_form(&parts.headers));
             }
         }
@@ -210,6 +212,16 @@ impl<'a> WebExchange<'a> {
         OriginGrant::of(&response, &parts.headers)
     }
 
+    /// Middleware that is given `*` and credentials may echo every origin, as Starlette's does. That names none.
+    async fn refuses_strangers(&mut self, handler: &MountedHandler) -> bool {
+        let Some(mut parts) = preflight::before(self.parts) else { return false };
+        parts.headers.insert(ORIGIN, HeaderValue::from_static("https://stranger.invalid"));
+        match self.run_preflight(handler, &parts).await {
+            Ok(response) => OriginGrant::of(&response, &parts.headers).is_none(),
+            Err(status) => status.http_status() == 403,
+        }
+    }
+
     async fn call_with_preflight(
         &mut self,
         handler: &MountedHandler,
@@ -217,7 +229,6 @@ impl<'a> WebExchange<'a> {
     ) -> Result<Response<Body>, Status> {
         let Self { edge, remote, .. } = *self;
         let MountedHandler { service, method, .. } = handler;
-        let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts)?;
         let address = remote.client_address(&parts.headers);
         let limits = method.edge.as_ref().map(|options| &options.limits[..]).unwrap_or_default();
         let is_limited = !limits.is_empty() || method.limit.is_some();
@@ -227,15 +238,26 @@ impl<'a> WebExchange<'a> {
             }
             _ => None,
         };
-        let visit = HandlerVisit { address, body_bytes: 0, is_head: false, is_preflight: true };
-        let request = self.request(handler, &head, self.metadata.clone());
-        let response = run_handler(edge, handler, parts, request, None, visit).await?;
+        let response = self.run_preflight(handler, parts).await?;
         if let Some(pending) = pending
             && preflight::is_understood(&response)
         {
             pending.waive();
         }
         Ok(response)
+    }
+
+    async fn run_preflight(
+        &mut self,
+        handler: &MountedHandler,
+        parts: &Parts,
+    ) -> Result<Response<Body>, Status> {
+        let Self { edge, remote, .. } = *self;
+        let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts)?;
+        let address = remote.client_address(&parts.headers);
+        let visit = HandlerVisit { address, body_bytes: 0, is_head: false, is_preflight: true };
+        let request = self.request(handler, &head, self.metadata.clone());
+        run_handler(edge, handler, parts, request, None, visit).await
     }
 
     async fn call(

@@ -171,6 +171,8 @@ async fn the_guards_follow_the_cors_of_a_handler_and_preflights_use_up_no_rate()
         assert_eq!(response.status, status, "{headers:?}");
         has(&response.text(), words);
     }
+    let echoed = site.send("POST /shared-with-all", &[page, script, ("cookie", "a=1")], "a").await;
+    echoed.refused(403, "permission_denied");
 
     let preflight = [page, ("access-control-request-method", "PUT")];
     for status in [200, 429] {

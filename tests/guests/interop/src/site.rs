@@ -50,6 +50,12 @@ impl Handler for Site {
                 response = response.header("access-control-allow-origin", "https://app.example");
                 "".into()
             }
+            "shared-with-all" => {
+                response = response
+                    .header("access-control-allow-origin", &head.headers["origin"])
+                    .header("access-control-allow-credentials", "true");
+                "".into()
+            }
             "expand" => black_box(body.bytes()?.repeat(query.parse().expect("a number"))).into(),
             "overlong" => {
                 response = response.header("content-length", query);
