@@ -6,9 +6,11 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::limits::{
     CLIENT_COUNT_STEPS, CLIENT_COUNTS_MAX, CLIENT_COUNTS_SHARED_MAX, CLIENT_COUNTS_SWEPT_EVERY_MS,
@@ -29,6 +31,7 @@ pub struct PendingPreflight<'a> {
     rates: &'a ClientRates,
     limits: Vec<ClientLimit>,
     address: IpAddr,
+    _turn: OwnedSemaphorePermit,
 }
 
 #[derive(Default)]
@@ -37,6 +40,8 @@ struct ClientCounts {
     hasher: RandomState,
     own: HashMap<u64, CallsOfClient, foldhash::fast::RandomState>,
     shared: HashMap<u64, CallsOfClient, foldhash::fast::RandomState>,
+    /// By handler and address.
+    preflight_turns: HashMap<u64, Arc<Semaphore>, foldhash::fast::RandomState>,
     swept_ms: u64,
 }
 
@@ -68,7 +73,8 @@ impl ClientRates {
         self.refuse(refusal)
     }
 
-    pub fn admit_preflight(
+    /// The preflights of one address take turns, or a whole burst would run before the first is counted.
+    pub async fn admit_preflight(
         &self,
         handler: &str,
         limits: &[ClientLimit],
@@ -89,13 +95,15 @@ impl ClientRates {
                 period_ms: 60_000,
             }));
         }
+        let turns = self.counts.lock().turns_of(&limits[0], address);
+        let turn = turns.acquire_owned().await.expect("the semaphore is never closed");
         let mut counts = self.counts.lock();
         let keyed: Vec<_> =
             limits.iter().map(|limit| (limit, counts.keys(limit, None, address))).collect();
         let refusal = counts.refusal(&keyed, clock::unix_ms());
         drop(counts);
         self.refuse(refusal)?;
-        Ok(PendingPreflight { rates: self, limits, address })
+        Ok(PendingPreflight { rates: self, limits, address, _turn: turn })
     }
 
     fn refuse(&self, refusal: Option<(&ClientLimit, u64)>) -> Result<(), Status> {
@@ -149,6 +157,12 @@ impl ClientCounts {
         None
     }
 
+    fn turns_of(&mut self, limit: &ClientLimit, address: IpAddr) -> Arc<Semaphore> {
+        self.sweep(clock::unix_ms());
+        let [own, _] = self.keys(limit, None, address);
+        self.preflight_turns.entry(own).or_insert_with(|| Arc::new(Semaphore::new(1))).clone()
+    }
+
     fn refusal<'a>(
         &mut self,
         keyed: &[(&'a ClientLimit, [u64; 2])],
@@ -181,6 +195,7 @@ impl ClientCounts {
             return;
         }
         self.swept_ms = now_ms;
+        self.preflight_turns.retain(|_, turns| Arc::strong_count(turns) > 1);
         for counts in [&mut self.own, &mut self.shared] {
             counts
                 .retain(|_, calls| calls.0.last().is_some_and(|(until_ms, _)| *until_ms > now_ms));
@@ -237,6 +252,26 @@ mod tests {
         let waits =
             [0, 50_000, 59_999, 60_000, 61_000, 110_000, 5].map(|ms| call(&mut counts, ada, ms));
         assert_eq!(waits, [None, None, Some(1), None, Some(49_000), None, Some(60_000)]);
+    }
+
+    #[tokio::test]
+    async fn a_burst_of_preflights_is_free_only_if_the_handler_understands_them() {
+        let rates = ClientRates::new(Metrics::default());
+        let rate = CallRate { calls: 2, period_ms: 60_000 };
+        let limits = [ClientLimit { name: "S/M".into(), per: ClientKind::Address, rate }];
+        let ada = IpAddr::from([192, 0, 2, 1]);
+        for (is_understood, wanted) in [(true, 10), (false, 2)] {
+            let burst = (0..10).map(|_| async {
+                let Ok(pending) = rates.admit_preflight("S", &limits, ada).await else { return 0 };
+                tokio::task::yield_now().await;
+                if is_understood {
+                    pending.waive();
+                }
+                1
+            });
+            let runs: Vec<u32> = futures_util::future::join_all(burst).await;
+            assert_eq!(runs.iter().sum::<u32>(), wanted);
+        }
     }
 
     #[test]

@@ -234,7 +234,7 @@ impl<'a> WebExchange<'a> {
         let is_limited = !limits.is_empty() || method.limit.is_some();
         let pending = match edge.backend.client_rates() {
             Some(rates) if is_limited => {
-                Some(rates.admit_preflight(service.name.as_str(), limits, address)?)
+                Some(rates.admit_preflight(service.name.as_str(), limits, address).await?)
             }
             _ => None,
         };
