@@ -16,6 +16,7 @@ pub(crate) mod framing;
 mod gate;
 mod handler;
 mod kafka_key;
+mod key_doubts;
 #[cfg(test)]
 mod key_tests;
 mod lanes;
@@ -28,6 +29,7 @@ pub(crate) mod record;
 mod removals;
 pub(crate) mod start;
 mod status;
+mod stray_keys;
 mod tombstones;
 
 use std::collections::{BTreeMap, BTreeSet};

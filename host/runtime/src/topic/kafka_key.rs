@@ -12,8 +12,8 @@ use crate::topic::framing;
 use stead_codec::json_members;
 use stead_registry::wire::{self, WireValue};
 
-/// Debezium adds this column when it routes several tables to one topic.
-const ROUTED_TABLE: &str = "__dbz__physicalTableIdentifier";
+/// Debezium adds one of these columns when it routes several tables to one topic.
+const ROUTED_TABLE: [&str; 2] = ["__dbz__physicalTableIdentifier", "__dbz__sourceIdentifier"];
 const UUID_BYTES: usize = 16;
 
 /// Why a key names no entity. Each text follows the key in a sentence.
@@ -40,7 +40,7 @@ pub fn values(key: &[u8], fields: &[FieldDescriptor]) -> Result<Vec<String>, Kaf
     let payload = framing::connect_payload(text);
     if let Some(mut columns) = json_columns(text).or_else(|| printed_columns(text)) {
         if columns.len() > fields.len() {
-            columns.retain(|(name, _)| name != ROUTED_TABLE);
+            columns.retain(|(name, _)| !ROUTED_TABLE.contains(&name.as_str()));
         }
         return by_name(&columns, fields);
     }
@@ -56,6 +56,15 @@ pub fn values(key: &[u8], fields: &[FieldDescriptor]) -> Result<Vec<String>, Kaf
 /// None unless the key is a JSON object whose members are exactly the fields.
 pub fn exact_columns(key: &str, fields: &[FieldDescriptor]) -> Option<Vec<String>> {
     by_name(&json_columns(key)?, fields).ok()
+}
+
+/// The table that Debezium's topic routing has named in the key.
+pub fn routed_table(key: &str) -> Option<String> {
+    if !ROUTED_TABLE.into_iter().any(|name| key.contains(name)) {
+        return None;
+    }
+    let columns = json_columns(key).or_else(|| printed_columns(key))?;
+    columns.into_iter().find(|(name, _)| ROUTED_TABLE.contains(&name.as_str()))?.1
 }
 
 /// None unless there is one field, and the text can be its value.

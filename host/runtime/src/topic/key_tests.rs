@@ -52,6 +52,7 @@ fn a_row_and_its_tombstone_reach_one_entity_or_none() {
         ("Text", br#"{"schema":null,"payload":7}"#, Some("7")),
         ("Text", br#"{"ID":"a","__dbz__physicalTableIdentifier":"t"}"#, Some("a")),
         ("Text", b"Struct{id=a,b}", Some("a,b")),
+        ("Text", b"Struct{id=a,__dbz__sourceIdentifier=t}", Some("a")),
         ("Text", b"{id=a}", Some("a")),
         ("Text", b"{6F9619FF}", Some("{6F9619FF}")),
         ("Text", b"\0\0\0\0\x07\x06abc", Some("abc")),

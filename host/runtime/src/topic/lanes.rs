@@ -14,12 +14,15 @@ use crate::request::Request;
 use crate::topic::backlog::UnfinishedMessage;
 use crate::topic::framing::KeyReading;
 use crate::topic::handler::{MessageHandler, Subscribers};
+use crate::topic::key_doubts::KeyDoubts;
 use crate::topic::message::ReceivedMessage;
 use crate::topic::progress::ReadingProgress;
 use crate::topic::removals::{UnreadAtRemoval, was_unread};
+use crate::topic::stray_keys::{KeyVerdict, StrayKeys};
 use crate::topic::tombstones;
 use stead_common::broker::{Delivery, DeliveryTicket, TopicEvent, TopicLog};
 use stead_common::{Code, Fence, LogThrottle, Status, clock};
+use stead_journal::StoreError;
 use stead_registry::TOMBSTONE;
 use stead_registry::removed_targets::WorkTarget;
 
@@ -28,6 +31,8 @@ pub struct MessageLanes<'a> {
     group: &'a Arc<str>,
     fence: Fence,
     keys: KeyReading,
+    strays: StrayKeys,
+    doubts: KeyDoubts,
     /// The log at the start. Only a message that it had then can come again, or be a dead letter.
     log: &'a TopicLog,
     unread: &'a [UnreadAtRemoval],
@@ -49,6 +54,7 @@ struct QueuedMessage {
     lane: Option<String>,
     /// As the revision of this generation reads it.
     read: (u64, Result<Option<Request>, Status>),
+    verdict: KeyVerdict,
     bytes: usize,
     _unfinished: UnfinishedMessage,
 }
@@ -57,7 +63,7 @@ impl<'a> MessageLanes<'a> {
     pub fn new(
         handler: &'a MessageHandler,
         (group, fence): (&'a Arc<str>, Fence),
-        keys: KeyReading,
+        (keys, strays): (KeyReading, StrayKeys),
         log: &'a TopicLog,
         unread: &'a [UnreadAtRemoval],
         had_dead_letters: bool,
@@ -72,6 +78,8 @@ impl<'a> MessageLanes<'a> {
             group,
             fence,
             keys,
+            strays,
+            doubts: KeyDoubts::default(),
             log,
             unread,
             had_dead_letters,
@@ -195,6 +203,7 @@ impl<'a> MessageLanes<'a> {
                 .map(|id| tombstones::lane(&subscribers, &message, id).to_string()),
             None => message.subject().map(Into::into),
         });
+        let verdict = request.map(|request| self.strays.judge(&subscribers, &message, request));
         let bytes = 2 * message.content.size() + request.map_or(0, |it| it.payload.len());
         let Delivery { ticket, at_ms, .. } = delivery;
         QueuedMessage {
@@ -203,6 +212,7 @@ impl<'a> MessageLanes<'a> {
             at_ms,
             lane,
             read: (subscribers.generation, read),
+            verdict: verdict.unwrap_or_default(),
             bytes,
             _unfinished: self.handler.backlog.add(),
         }
@@ -263,22 +273,36 @@ impl<'a> MessageLanes<'a> {
         Ok(())
     }
 
-    /// The retry of a dead letter does not come here, so an operator can deliver a row despite its key.
+    /// The retry of a dead letter does not come here, so an operator can deliver a message despite its key.
     async fn call(
         &self,
-        subscribers: &Subscribers,
         message: &ReceivedMessage,
+        verdict: &KeyVerdict,
         request: Request,
     ) -> Result<(), Status> {
-        if let Some(status) = tombstones::mismatch(subscribers, message, &request) {
-            if self.keys == KeyReading::Unwrapped {
-                return Err(status);
-            }
-            if let Some(left_out) = self.warnings.admit(&"key", clock::now()) {
-                tracing::warn!(group = &**self.group, %status, left_out, "a message's key names another entity than its data");
-            }
+        let journal = &self.handler.journal;
+        let of_store = |error: StoreError| Status::unavailable(error.to_string());
+        if verdict.needs_store {
+            self.strays.store(journal, self.group).await.map_err(of_store)?;
+        }
+        if let Some(refusal) = &verdict.refusal {
+            return Err(refusal.clone());
+        }
+        if let Some(warning) = &verdict.warning {
+            self.warn("stray key", &request, warning);
+        }
+        if let Some(doubt) = self.doubts.find(journal, message, &request).await.map_err(of_store)? {
+            self.warn(doubt, &request, doubt);
         }
         self.handler.call(self.group, message, request).await
+    }
+
+    /// Tells the node's log and `stead logs`.
+    fn warn(&self, subject: &'static str, request: &Request, reason: &str) {
+        let Some(left_out) = self.warnings.admit(&subject, clock::now()) else { return };
+        let Ok(address) = request.address() else { return };
+        tracing::warn!(group = &**self.group, %address, reason, left_out, "a message may reach the wrong entity");
+        request.add_output(address.id.as_str(), Some(format!("{reason}\n")));
     }
 
     /// Returns the result for the metrics. `counted` are the attempts that the function itself has failed.
@@ -310,7 +334,7 @@ impl<'a> MessageLanes<'a> {
             }
         }
         let called = match queued.read.1.clone() {
-            Ok(Some(request)) => self.call(&subscribers, &queued.message, request).await,
+            Ok(Some(request)) => self.call(&queued.message, &queued.verdict, request).await,
             Ok(None) => {
                 if let Some(left_out) = self.warnings.admit(&"skipped", clock::now()) {
                     let kind = queued.message.content.header("ce-type");

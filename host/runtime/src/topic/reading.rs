@@ -22,6 +22,7 @@ use crate::topic::publisher::ungranted;
 use crate::topic::record::{PositionRecord, SubscriptionRecord};
 use crate::topic::removals::{self, UnreadAtRemoval};
 use crate::topic::start::ReadingStart;
+use crate::topic::stray_keys::StrayKeys;
 use crate::upgrade::from_372af5cd::OlderFeeds;
 use stead_common::broker::{BrokerTopic, TopicLog, TopicReader, TopicReading};
 use stead_common::telemetry::GroupLabels;
@@ -101,6 +102,7 @@ struct OpenedReading {
     progress: Arc<ReadingProgress>,
     log: TopicLog,
     keys: KeyReading,
+    strays: StrayKeys,
     unread: Vec<UnreadAtRemoval>,
 }
 
@@ -173,7 +175,7 @@ impl GroupReading {
             opened = Box::pin(self.open()) => opened?,
         };
         *self.fault.lock() = None;
-        let Some(OpenedReading { reader, progress, log, keys, unread }) = opened else {
+        let Some(OpenedReading { reader, progress, log, keys, strays, unread }) = opened else {
             return Ok(());
         };
         let dead_letters = journal.outbox_of(&subscription_address(name), 1).await;
@@ -207,7 +209,7 @@ impl GroupReading {
         let lanes = MessageLanes::new(
             &self.handler,
             (name, fence),
-            keys,
+            (keys, strays),
             &log,
             &unread,
             had_dead_letters,
@@ -242,6 +244,7 @@ impl GroupReading {
             return Err("the node has no lease".to_owned());
         }
         removals::note(&mut record.value.removals, &self.group.removed_by, &position.next, &log);
+        let strays = StrayKeys::new(&record.value);
         let unread = record.value.removals.clone();
         record.value.put(position.clone());
         record.value.turn += 1;
@@ -270,7 +273,7 @@ impl GroupReading {
         );
         let stored = progress.store(journal).await.map_err(of_store)?;
         let progress = Arc::new(progress);
-        Ok(stored.map(|_| OpenedReading { reader, progress, log, keys, unread }))
+        Ok(stored.map(|_| OpenedReading { reader, progress, log, keys, strays, unread }))
     }
 
     /// Another subscription with the same group may read one of these subjects now.

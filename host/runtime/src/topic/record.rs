@@ -46,6 +46,18 @@ pub struct PositionRecord {
     pub gap_offsets: u64,
     #[prost(message, repeated, tag = "7")]
     pub removals: Vec<UnreadAtRemoval>,
+    #[prost(message, optional, tag = "8")]
+    pub stray_keys: Option<StrayKeysRecord>,
+}
+
+/// The Kafka keys whose last row was for another entity than the key names.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct StrayKeysRecord {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub hashes: Vec<u64>,
+    /// Some have found no room.
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
 }
 
 /// How far a subscription has read one topic or subject in one log.

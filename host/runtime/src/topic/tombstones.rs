@@ -20,15 +20,12 @@ pub fn lane(subscribers: &Subscribers, message: &ReceivedMessage, id: EntityId) 
     entity_of_key(subscribers, message).unwrap_or(id)
 }
 
-/// The reason for a dead letter, if the message is a row whose tombstone would reach another entity.
+/// The reason for a dead letter, if the row's tombstone would reach another entity.
 pub fn mismatch(
     subscribers: &Subscribers,
     row: &ReceivedMessage,
     request: &Request,
 ) -> Option<Status> {
-    if entity_key::is_tombstone(&row.content) {
-        return None;
-    }
     let of_key = entity_of_key(subscribers, row)?;
     let own = request.address().ok()?.id;
     if own == of_key || is_older_id(row, &own) {
@@ -76,6 +73,9 @@ fn entity_of_key(subscribers: &Subscribers, message: &ReceivedMessage) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::topic::key_doubts::KeyDoubts;
+    use crate::topic::record::PositionRecord;
+    use crate::topic::stray_keys::StrayKeys;
     use stead_common::broker::{BrokerTopic, Delivery};
     use stead_common::telemetry::Metrics;
     use stead_common::{Address, Fence, Message};
@@ -86,12 +86,13 @@ mod tests {
 
     const SERVICE: &str = r#"syntax = "proto3"; import "stead/options.proto";
         message R { string id = 1 [(stead.entity_key) = true]; }
-        service S { rpc Remove(R) returns (R) { option (stead.subscribe) = {topic: "t", type: "stead.Tombstone"}; } }"#;
+        service S { rpc Put(R) returns (R) { option (stead.subscribe) = {topic: "t"}; }
+                    rpc Remove(R) returns (R) { option (stead.subscribe) = {topic: "t", type: "stead.Tombstone"}; } }"#;
 
-    async fn subscribers(journal: &Journal) -> Subscribers {
+    async fn subscribers(journal: &Journal, source: &str) -> Subscribers {
         let registry =
             Registry::open(stead_wasm::fixtures::engine(), journal.clone()).await.unwrap();
-        let module = component(&describe(SERVICE, &[("S", "s")]));
+        let module = component(&describe(source, &[("S", "s")]));
         let upload = registry.upload("test.wasm", module).await.unwrap();
         let mut request = DeployRequest {
             modules: vec![upload.record.digest],
@@ -109,22 +110,83 @@ mod tests {
         Subscribers::of(&registry.live(), "topic:t/S")
     }
 
-    #[tokio::test]
-    async fn a_tombstone_keeps_its_older_id_only_if_that_entity_is_stored() {
+    async fn with_stored(source: &str, id: &str) -> (Journal, Subscribers) {
         let journal =
             Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
-        let subscribers = subscribers(&journal).await;
-        let address = Address::new("s", "\"a\"");
+        let subscribers = subscribers(&journal, source).await;
+        let address = Address::new("s", id);
         let shard = journal.owned_shards().shard_of(&address);
         let fence = Fence { shard, epoch: journal.owned_shards().served(shard).unwrap() };
         let mut write = EntityWrite::new(address, fence, Seq::ZERO, 1);
         write.events.push(Message::new("R", ""));
         journal.append(write).wait().await.unwrap();
+        (journal, subscribers)
+    }
+
+    fn received(
+        reading: KeyReading,
+        key: &'static str,
+        data: Option<&'static str>,
+    ) -> ReceivedMessage {
+        let mut delivery =
+            Delivery { key: Some(key.into()), data: data.map(Into::into), ..Delivery::default() };
+        ReceivedMessage::of("g", reading, &mut delivery)
+    }
+
+    #[tokio::test]
+    async fn the_tombstone_of_a_row_for_another_entity_is_refused_by_later_readings() {
+        let (journal, subscribers) = with_stored(SERVICE, "a").await;
+        for reading in [KeyReading::Unwrapped, KeyReading::Decoded] {
+            for (key, data, is_refused) in [
+                ("a", Some(r#"{"id":"b"}"#), reading == KeyReading::Unwrapped),
+                ("a", None, true),
+                ("b", None, false),
+                ("a", Some(r#"{"id":"a"}"#), false),
+                ("a", None, false),
+            ] {
+                let record = PositionRecord::read(&journal, "g").await.unwrap();
+                let strays = StrayKeys::new(&record.value);
+                let message = received(reading, key, data);
+                let request = subscribers.request(&message).unwrap().unwrap();
+                let verdict = strays.judge(&subscribers, &message, &request);
+                assert_eq!(verdict.refusal.is_some(), is_refused, "{reading:?} {key} {data:?}");
+                if verdict.needs_store {
+                    strays.store(&journal, "g").await.unwrap();
+                }
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_message_that_may_reach_the_wrong_entity_has_a_warning() {
+        use KeyReading::{Decoded, Unwrapped, Verbatim};
+        let routed = r#"{"id":"a","__dbz__physicalTableIdentifier":"db.t1"}"#;
+        for (id_type, stored, reading, key, data, wanted) in [
+            ("string", "\"a\"", Unwrapped, "\"a\"", Some("{}"), Some("another entity is stored")),
+            ("string", "a", Unwrapped, "\"a\"", Some("{}"), None),
+            ("string", "a", Decoded, "\"a\"", None, Some("another entity is stored")),
+            ("string", "a", Unwrapped, routed, Some("{}"), Some("two tables")),
+            ("int64", "1", Verbatim, "7", Some("{}"), Some("counts as 0")),
+            ("int64", "1", Decoded, "", Some(""), Some("counts as 0")),
+            ("int64", "1", Decoded, "0", Some(""), None),
+        ] {
+            let (journal, subscribers) =
+                with_stored(&SERVICE.replace("string", id_type), stored).await;
+            let message = received(reading, key, data);
+            let request = subscribers.request(&message).unwrap().unwrap();
+            let doubt = KeyDoubts::default().find(&journal, &message, &request).await.unwrap();
+            assert_eq!(doubt.is_some(), wanted.is_some(), "{reading:?} {key}: {doubt:?}");
+            assert!(doubt.unwrap_or_default().contains(wanted.unwrap_or_default()), "{doubt:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_tombstone_keeps_its_older_id_only_if_that_entity_is_stored() {
+        let (journal, subscribers) = with_stored(SERVICE, "\"a\"").await;
         for (key, unwrapped, misses) in
             [("\"a\"", "a", false), ("\"b\"", "b", true), ("c", "c", false)]
         {
-            let mut delivery = Delivery { key: Some(key.into()), ..Delivery::default() };
-            let message = ReceivedMessage::of("g", KeyReading::Decoded, &mut delivery);
+            let message = received(KeyReading::Decoded, key, None);
             let request = subscribers.request(&message).unwrap().unwrap();
             let found = misses_its_row(&journal, &subscribers, &message, &request).await;
             assert_eq!(found.unwrap(), misses, "{key}");

@@ -1,0 +1,91 @@
+//! Finds the messages that may reach the wrong entity, but that a subscription may rely on. They get a warning.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use crate::limits;
+use crate::request::Request;
+use crate::topic::entity_key::{self, MESSAGE_KEY};
+use crate::topic::framing::{KeyForm, KeyReading};
+use crate::topic::message::ReceivedMessage;
+use crate::topic::{decode, kafka_key};
+use stead_common::{Address, EntityId, Seq};
+use stead_journal::{Journal, StoreError};
+use stead_registry::Kind;
+
+const ZERO: &str = "the message lacks a number of its entity key, which counts as 0 in a subscription from an earlier \
+    release; put the key into the data, or send the id as the ce-subject if 0 is meant";
+const REPLICATED: &str = "this tombstone takes its whole Kafka key as the id, as in an earlier release; if its row had \
+    the id in its data, remove that entity yourself";
+const TWO_ENTITIES: &str = "another entity is stored for this message's Kafka key, because an earlier release took the \
+    whole key as the id; the message does not reach that entity, so move or remove its data yourself";
+const ROUTED: &str = "the Kafka key names a table, but the entity key does not, so rows of two tables with one id reach \
+    one entity; make Debezium's key.field.name a key field, or set key.enforce.uniqueness=false if the ids are unique";
+
+#[derive(Default)]
+pub struct KeyDoubts {
+    /// Each costs a read of the store, so a reading compares only its first rows with older ids.
+    compared_rows: AtomicUsize,
+}
+
+impl KeyDoubts {
+    pub async fn find(
+        &self,
+        journal: &Journal,
+        message: &ReceivedMessage,
+        request: &Request,
+    ) -> Result<Option<&'static str>, StoreError> {
+        let Some(reader) = &request.method.key else { return Ok(None) };
+        let Ok(id) = reader.read(&request.payload) else { return Ok(None) };
+        let is_older = message.keys.reading != KeyReading::Unwrapped;
+        let is_tombstone = entity_key::is_tombstone(&message.content);
+        let unwrapped = || id_with(KeyReading::Unwrapped, message, request);
+        let has_zero = id.as_str().split('/').any(|part| part == "0");
+        if is_older && has_zero && !is_tombstone && unwrapped().as_ref() != Some(&id) {
+            return Ok(Some(ZERO));
+        }
+        let Some(key) = message.content.header(MESSAGE_KEY) else { return Ok(None) };
+        if key == id.as_str() {
+            if !is_older || !is_tombstone {
+                return Ok(None);
+            }
+            return match unwrapped() {
+                Some(other) if other == id => Ok(None),
+                _ if request.service.kind == Kind::Replicated => Ok(Some(REPLICATED)),
+                Some(other) => {
+                    Ok(is_stored(journal, request, &other).await?.then_some(TWO_ENTITIES))
+                }
+                None => Ok(None),
+            };
+        }
+        if !is_older
+            && (is_tombstone || self.may_compare_row())
+            && let Some(older) = id_with(KeyReading::Verbatim, message, request)
+            && older.as_str() == key
+            && is_stored(journal, request, &older).await?
+        {
+            return Ok(Some(TWO_ENTITIES));
+        }
+        let lacks_table =
+            kafka_key::routed_table(key).is_some_and(|table| !id.as_str().contains(&table));
+        Ok(lacks_table.then_some(ROUTED))
+    }
+
+    fn may_compare_row(&self) -> bool {
+        self.compared_rows.fetch_add(1, Relaxed) < limits::SUBSCRIPTION_MESSAGES_MAX
+    }
+}
+
+fn id_with(reading: KeyReading, message: &ReceivedMessage, request: &Request) -> Option<EntityId> {
+    let form = KeyForm { reading, ..message.keys };
+    let payload = decode::request(&request.method, &message.content, form).ok()?;
+    request.method.key.as_ref()?.read(&payload).ok()
+}
+
+async fn is_stored(
+    journal: &Journal,
+    request: &Request,
+    id: &EntityId,
+) -> Result<bool, StoreError> {
+    let address = Address { journal: request.service.journal.clone(), id: id.clone() };
+    Ok(journal.load(&address, Some(Seq::ZERO)).await?.seq != Seq::ZERO)
+}

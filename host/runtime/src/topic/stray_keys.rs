@@ -1,0 +1,90 @@
+//! Remembers the Kafka keys whose last row was for another entity than the key names, and holds back their tombstones.
+
+use parking_lot::Mutex;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::limits;
+use crate::request::Request;
+use crate::topic::entity_key::{self, MESSAGE_KEY};
+use crate::topic::framing::KeyReading;
+use crate::topic::handler::Subscribers;
+use crate::topic::message::ReceivedMessage;
+use crate::topic::record::{PositionRecord, StrayKeysRecord};
+use crate::topic::tombstones;
+use stead_common::Status;
+use stead_journal::{Journal, StoreError};
+use stead_registry::host_record::{HostRecord, RecordKey};
+
+const STRAY_TOMBSTONE: &str = "the last row with this tombstone's Kafka key was for another entity than the key names; \
+    remove the row's entity yourself and drop this dead letter, or retry it to remove the key's entity";
+const UNCHECKED_TOMBSTONE: &str = "this tombstone may remove another entity than its row's, because too many rows have \
+    had the Kafka key of another entity; publish with the entity's id as the key";
+
+pub struct StrayKeys(Mutex<StrayKeysRecord>);
+
+#[derive(Default)]
+pub struct KeyVerdict {
+    /// The reason for a dead letter.
+    pub refusal: Option<Status>,
+    pub warning: Option<String>,
+    /// The keys have changed, and must be stored before the position passes the message.
+    pub needs_store: bool,
+}
+
+impl StrayKeys {
+    pub fn new(record: &PositionRecord) -> Self {
+        Self(Mutex::new(record.stray_keys.clone().unwrap_or_default()))
+    }
+
+    /// MUST be called in the order of the topic, because such a row and its tombstone have different lanes.
+    pub fn judge(
+        &self,
+        subscribers: &Subscribers,
+        message: &ReceivedMessage,
+        request: &Request,
+    ) -> KeyVerdict {
+        let mut verdict = KeyVerdict::default();
+        let Some(key) = message.content.header(MESSAGE_KEY) else { return verdict };
+        if subscribers.skip_tombstones() || request.method.key.is_none() {
+            return verdict;
+        }
+        let hash = xxh3_64(key.as_bytes());
+        let mut strays = self.0.lock();
+        let place = strays.hashes.iter().position(|known| *known == hash);
+        if entity_key::is_tombstone(&message.content) {
+            if place.is_some() && message.subject() == Some(key) {
+                verdict.refusal = Some(Status::failed_precondition(STRAY_TOMBSTONE));
+            } else if strays.has_more {
+                verdict.warning = Some(UNCHECKED_TOMBSTONE.to_owned());
+            }
+            return verdict;
+        }
+        let Some(mismatch) = tombstones::mismatch(subscribers, message, request) else {
+            if let Some(place) = place {
+                strays.hashes.swap_remove(place);
+                verdict.needs_store = true;
+            }
+            return verdict;
+        };
+        if place.is_none() {
+            let is_full = strays.hashes.len() >= limits::SUBSCRIPTION_MESSAGES_MAX;
+            verdict.needs_store = !is_full || !strays.has_more;
+            if is_full {
+                strays.has_more = true;
+            } else {
+                strays.hashes.push(hash);
+            }
+        }
+        if message.keys.reading == KeyReading::Unwrapped {
+            verdict.refusal = Some(mismatch);
+        } else {
+            verdict.warning = Some(mismatch.message);
+        }
+        verdict
+    }
+
+    pub async fn store(&self, journal: &Journal, group: &str) -> Result<(), StoreError> {
+        let note = |record: &mut PositionRecord| record.stray_keys = Some(self.0.lock().clone());
+        HostRecord::change(journal, RecordKey::Position(group), note).await
+    }
+}
