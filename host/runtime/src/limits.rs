@@ -111,6 +111,10 @@ pub const KAFKA_TOPIC_BYTES_MAX: usize = 249;
 pub const POSITION_STORED_EVERY: Duration = Duration::from_millis(200);
 /// It remembers its positions in so many topics and logs.
 pub const SUBSCRIPTION_POSITIONS_MAX: usize = 32;
+/// It remembers so many Kafka keys whose last row was for another entity.
+pub const SUBSCRIPTION_STRAY_KEYS_MAX: usize = 1024;
+/// After each start, it looks for entities with older ids for so many rows.
+pub const SUBSCRIPTION_COMPARED_ROWS_MAX: usize = 256;
 /// It stands still if the broker has unread messages, and sends none for so long.
 pub const SUBSCRIPTION_IDLE_MAX: Duration = Duration::from_secs(15);
 /// So many messages wait between a broker's reader and the calls. Their bytes are not counted.

@@ -91,13 +91,13 @@ async fn keys_prefixes_and_tombstones_of_kafkas_tools_are_understood() {
     for key in [r#"{"id":7}"#, "7", r#"{"other":7}"#, "Struct{id=7}"] {
         send("news", &[(key, Some("{}")), (key, Some(r#"{"id": 7}"#)), (key, None)]).await;
     }
-    send("news", &[("8", Some(r#"{"id": 0}"#)), ("0", Some("{}"))]).await;
+    send("news", &[("8", Some(r#"{"id": 0}"#)), ("8", None), ("0", Some("{}"))]).await;
     let life = ["touched", "touched", "forgotten"];
     has_texts(&host, "7", &[&life[..], &life[..], &["touched"][..], &life[..]].concat()).await;
     has_texts(&host, "0", &["touched"]).await;
-    becomes("the dead letters", 5, async || dead_letters(&host).await.len()).await;
+    becomes("the dead letters", 6, async || dead_letters(&host).await.len()).await;
     let letters = json!(dead_letters(&host).await).to_string();
-    for reason in ["Avro", "is a tombstone", "other columns", "would remove"] {
+    for reason in ["Avro", "is a tombstone", "other columns", "would remove", "the last row"] {
         assert!(letters.contains(reason), "{reason}: {letters}");
     }
 }

@@ -71,7 +71,7 @@ impl KeyDoubts {
     }
 
     fn may_compare_row(&self) -> bool {
-        self.compared_rows.fetch_add(1, Relaxed) < limits::SUBSCRIPTION_MESSAGES_MAX
+        self.compared_rows.fetch_add(1, Relaxed) < limits::SUBSCRIPTION_COMPARED_ROWS_MAX
     }
 }
 

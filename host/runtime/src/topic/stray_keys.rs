@@ -67,7 +67,7 @@ impl StrayKeys {
             return verdict;
         };
         if place.is_none() {
-            let is_full = strays.hashes.len() >= limits::SUBSCRIPTION_MESSAGES_MAX;
+            let is_full = strays.hashes.len() >= limits::SUBSCRIPTION_STRAY_KEYS_MAX;
             verdict.needs_store = !is_full || !strays.has_more;
             if is_full {
                 strays.has_more = true;
