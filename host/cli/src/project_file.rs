@@ -135,14 +135,14 @@ fn section(
     }
 }
 
-/// A list of texts, or a single one.
+/// A list of texts, or a single one. Commas separate items, as in a flag.
 fn texts(value: &Value) -> Option<Vec<&str>> {
     let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-    values
-        .iter()
-        .map(Value::as_str)
-        .collect::<Option<Vec<_>>>()
-        .filter(|all| all.len() <= GRANTS_MAX)
+    let mut items = Vec::new();
+    for value in values {
+        items.extend(value.as_str()?.split(',').map(str::trim));
+    }
+    (items.len() <= GRANTS_MAX).then_some(items)
 }
 
 fn add_origins(value: &Value, grants: &mut ModuleGrants) -> Result<(), String> {

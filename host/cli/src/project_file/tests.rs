@@ -34,6 +34,15 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
+fn commas_separate_as_in_a_flag() {
+    let grants = |text: &str| read(PROJECT_FILE, text.as_bytes()).unwrap().unwrap().common;
+    assert_eq!(
+        grants("allow = 'a.test,b.test'\nsecrets = ['A, B']\ntopics = 'a,b'"),
+        grants("allow = ['a.test', 'b.test']\nsecrets = ['A', 'B']\ntopics = ['a', 'b']")
+    );
+}
+
+#[test]
 fn a_stage_adds_to_what_is_common_however_the_file_is_saved() {
     let windows = format!("\u{feff}{}", FILE.replace('\n', "\r\n"));
     let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
