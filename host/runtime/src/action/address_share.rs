@@ -111,9 +111,11 @@ impl AddressShare {
         Ok(AddressTurn(self))
     }
 
+    /// A stream also keeps a permit of the declared `concurrency`.
     pub(super) fn stream_place(
         self: &Arc<Self>,
         handler: &HttpHandler,
+        concurrency: Option<u32>,
     ) -> Result<HandlerStreamPlace, Status> {
         let most = part(self.capacity(), limits::HANDLER_STREAMS_PERCENT);
         let of_handler = handler.streams.enter();
@@ -124,7 +126,8 @@ impl AddressShare {
             )));
         }
         self.check_memory()?;
-        if !count_up_to(&self.used.streams, part(most, limits::ADDRESS_STREAMS_PERCENT)) {
+        let usable = concurrency.map_or(most, |permits| most.min(permits as usize));
+        if !count_up_to(&self.used.streams, part(usable, limits::ADDRESS_STREAMS_PERCENT)) {
             return Err(used_up("streams"));
         }
         Ok(HandlerStreamPlace { share: self.clone(), _of_handler: of_handler })

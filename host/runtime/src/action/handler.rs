@@ -238,8 +238,10 @@ impl HandlerCall {
     /// place, because its handler ends without the client.
     async fn take_place(&mut self) -> Result<(), Status> {
         let until = clock::now() + limits::HANDLER_STREAM_WAIT_MAX;
+        let limit = self.request.method.limit.as_ref();
+        let concurrency = limit.and_then(|limit| limit.declared.concurrency);
         while self.place.is_none() && !self.has_ended() {
-            match self.share.stream_place(&self.handler) {
+            match self.share.stream_place(&self.handler, concurrency) {
                 Ok(place) => self.place = Some(place),
                 Err(status) if clock::now() >= until => return Err(status),
                 Err(_) => tokio::time::sleep(limits::HANDLER_STREAM_TRIED_EVERY).await,

@@ -146,6 +146,25 @@ async fn a_body_that_exhausts_its_handler_is_refused_and_is_no_crash() {
 }
 
 #[tokio::test]
+async fn one_address_leaves_a_part_of_the_concurrency_to_the_others() {
+    let host = Options::default().argument("--trusted-proxies=127.0.0.1").start().await;
+    host.deploy("interop").await;
+    let [site, _] = sites_at(&host, "/web/pair");
+    let open = async |address: &str| {
+        let (send, body) = upload();
+        (site.open("POST /echo", &[("x-forwarded-for", address)], body).await, send)
+    };
+    let (held, send) = open("192.0.2.1").await;
+    assert_eq!(held.status(), 200);
+    send(&"x".repeat(30_000));
+    let (second, _send) = open("192.0.2.1").await;
+    assert_eq!(second.status(), 503);
+    let quick = site.send("POST /count", &[("x-forwarded-for", "192.0.2.1")], "a").await;
+    assert_eq!(quick.status, 200);
+    assert_eq!(open("192.0.2.2").await.0.status(), 200);
+}
+
+#[tokio::test]
 async fn one_address_leaves_streams_to_the_others() {
     let options = Options::default().argument("--trusted-proxies=127.0.0.1");
     let host = options.argument("--hot-memory=64MiB").start().await;

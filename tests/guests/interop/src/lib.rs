@@ -115,6 +115,7 @@ stead_sdk::export! {
     http Site, prefix = "/web/small", name = "Small", body_max_bytes = 10, cross_site_forms = true;
     http Site, prefix = "/web/hasty", name = "Hasty", timeout_ms = 1;
     http Site, prefix = "/web/brief", name = "Brief", timeout_ms = 1_000, user_claim = "user";
+    http Site, prefix = "/web/pair", name = "Pair", concurrency = 2;
     http Site, prefix = "/web/rare", name = "Rare", rate_per_address = "1/h";
 }
 
