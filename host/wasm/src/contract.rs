@@ -216,6 +216,11 @@ pub trait HostCalls: Send {
         0
     }
 
+    /// The running requests of the client's address at an HTTP handler, with this one.
+    fn address_requests(&self) -> usize {
+        1
+    }
+
     fn gauges(&self) -> TaskGauges;
 
     /// Takes what the guest has printed since it last waited.

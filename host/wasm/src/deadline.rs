@@ -35,6 +35,8 @@ pub struct CallClock {
     pub deadline: Duration,
     /// The bytes of its request's body that an HTTP handler has received.
     pub body_bytes: usize,
+    /// The running requests of the client's address at that handler.
+    pub address_requests: usize,
     service: Arc<str>,
     ticks: u32,
     processor_time: Duration,
@@ -81,6 +83,7 @@ impl CallClock {
         Self {
             deadline: deadline.min(limits::GUEST_DEADLINE_MAX),
             body_bytes: 0,
+            address_requests: 1,
             service,
             ticks: 0,
             processor_time: Duration::ZERO,
@@ -151,6 +154,7 @@ impl CallClock {
                 long_call.insert(call)
             }
         };
+        call.weight = self.address_requests.max(1) as u32;
         let turn = (!call.goes_on(had)).then(|| call.turn());
         drop(long_call);
         match self.on_fiber {

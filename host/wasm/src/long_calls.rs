@@ -5,6 +5,8 @@
 //! and within a service the call that has had the least itself. So endless loops of one service
 //! hardly delay the calls of another. This is fair queueing, as in the schedulers of operating
 //! systems, with a credit for services that were idle.
+//!
+//! The requests of one address at an HTTP handler together advance as fast as a single one.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -54,6 +56,8 @@ pub struct LongCall {
     long_calls: Arc<LongCalls>,
     service: Arc<str>,
     keeps_thread: bool,
+    /// Within its service, the call's time counts so many times.
+    pub weight: u32,
     processor_time: Duration,
     standing: Standing,
     turn: Arc<Notify>,
@@ -107,6 +111,7 @@ impl LongCalls {
             long_calls: self.clone(),
             service: service.clone(),
             keeps_thread,
+            weight: 1,
             processor_time: Duration::ZERO,
             standing: Standing::New,
             turn: Arc::default(),
@@ -139,7 +144,7 @@ impl LongCall {
     /// Counts processor time that the call has had. True: the call goes on. False: it has to wait
     /// for its turn.
     pub fn goes_on(&mut self, had: Duration) -> bool {
-        self.processor_time += had;
+        self.processor_time += had * self.weight;
         let mut state = self.long_calls.state.lock();
         if let Some(service) = state.services.get_mut(&self.service) {
             service.processor_time += had;
@@ -269,6 +274,20 @@ mod tests {
         let many: usize = ticks[..9].iter().sum();
         assert!((900..1_100).contains(&many), "{ticks:?}");
         assert!(ticks[..9].iter().all(|ticks| (90..130).contains(ticks)), "{ticks:?}");
+    }
+
+    #[test]
+    fn many_requests_of_one_address_get_as_much_as_one_of_another() {
+        let long_calls = long_calls();
+        let mut calls: Vec<_> = (0..21).map(|_| enter(&long_calls, "site")).collect();
+        for call in &mut calls[..20] {
+            call.weight = 20;
+        }
+        ticks(&mut calls, 500);
+        let many: Duration = calls[..20].iter().map(|call| call.processor_time / 20).sum();
+        let all = long_calls.state.lock().had("site");
+        assert_eq!(all, many + calls[20].processor_time);
+        assert!(many < all * 3 / 5, "{many:?} of {all:?}");
     }
 
     #[test]

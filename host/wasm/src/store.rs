@@ -86,6 +86,8 @@ pub fn new(
         store.data_mut().memory.count_copies().map_err(wasmtime::Error::new)?;
         let data = store.data_mut();
         data.clock.body_bytes = data.host_calls.as_ref().map_or(0, |calls| calls.body_bytes());
+        data.clock.address_requests =
+            data.host_calls.as_ref().map_or(1, |calls| calls.address_requests());
         data.clock.tick().map_err(wasmtime::Error::new)
     });
     store.set_max_component_handles(HANDLES);

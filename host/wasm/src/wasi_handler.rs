@@ -176,6 +176,10 @@ impl HostCalls for SharedCalls {
         self.0.lock().body_bytes()
     }
 
+    fn address_requests(&self) -> usize {
+        self.0.lock().address_requests()
+    }
+
     fn gauges(&self) -> TaskGauges {
         self.0.lock().gauges()
     }

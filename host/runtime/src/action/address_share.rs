@@ -33,7 +33,7 @@ type AddressTable = HashMap<AddressKey, (usize, Arc<AddressUse>), foldhash::fast
 /// The requests of one address at one handler.
 #[derive(Default)]
 struct AddressUse {
-    running: AtomicUsize,
+    running: Arc<AtomicUsize>,
     streams: AtomicUsize,
     /// The received bytes of the uploads in hand, which the handler may keep in memory.
     upload_bytes: AtomicUsize,
@@ -97,6 +97,10 @@ impl AddressShares {
 }
 
 impl AddressShare {
+    pub(super) fn new_link(&self) -> Arc<CallerLink> {
+        Arc::new(CallerLink::of_address(self.used.running.clone()))
+    }
+
     /// Waits while the address has its share of the instances.
     pub(super) async fn turn(self: Arc<Self>) -> Result<AddressTurn, Status> {
         let mut until = None;

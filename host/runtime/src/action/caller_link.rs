@@ -24,6 +24,8 @@ pub(super) struct CallerLink {
     gone: SetOnce<()>,
     /// The bytes of its request's body that an HTTP handler has received.
     body_bytes: AtomicUsize,
+    /// The running requests of the client's address at that handler.
+    address_requests: Option<Arc<AtomicUsize>>,
     /// An HTTP handler has given the head of its response.
     has_responded: AtomicBool,
     /// Why a stream cannot go on, for the caller. The guest learns only that the caller is gone.
@@ -35,6 +37,14 @@ pub(super) struct CallerLink {
 }
 
 impl CallerLink {
+    pub(super) fn of_address(requests: Arc<AtomicUsize>) -> Self {
+        Self { address_requests: Some(requests), ..Self::default() }
+    }
+
+    pub(super) fn address_requests(&self) -> usize {
+        self.address_requests.as_ref().map_or(1, |requests| requests.load(SeqCst))
+    }
+
     pub(super) fn let_finish(&self) {
         self.must_finish.store(true, SeqCst);
     }

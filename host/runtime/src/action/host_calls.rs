@@ -136,6 +136,10 @@ impl HostCalls for ActionCalls {
         self.call.link.body_bytes()
     }
 
+    fn address_requests(&self) -> usize {
+        self.call.link.address_requests()
+    }
+
     fn gauges(&self) -> TaskGauges {
         let metrics = &self.call.actions.metrics;
         TaskGauges {
