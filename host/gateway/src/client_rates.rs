@@ -22,13 +22,13 @@ use stead_registry::{CallRate, ClientKind, ClientLimit};
 
 pub struct ClientRates {
     metrics: Metrics,
-    counts: Mutex<ClientCounts>,
+    counts: Arc<Mutex<ClientCounts>>,
 }
 
 /// A preflight at a handler with a limit. It uses up none of that limit. But a handler that ignores the method would do its
 /// work without any limit, so such preflights have a count of their own, which this joins when it is dropped.
-pub struct PendingPreflight<'a> {
-    rates: &'a ClientRates,
+pub struct PendingPreflight {
+    counts: Arc<Mutex<ClientCounts>>,
     limits: Vec<ClientLimit>,
     address: IpAddr,
     _turn: OwnedSemaphorePermit,
@@ -51,7 +51,7 @@ struct CallsOfClient(Vec<(u64, u32)>);
 
 impl ClientRates {
     pub fn new(metrics: Metrics) -> Self {
-        Self { metrics, counts: Mutex::default() }
+        Self { metrics, counts: Arc::default() }
     }
 
     /// Counts a call for all of the limits, or refuses it and counts nothing. `metadata` has the claims of the caller.
@@ -74,12 +74,15 @@ impl ClientRates {
     }
 
     /// The preflights of one address take turns, or a whole burst would run before the first is counted.
+    ///
+    /// None if the preflight has to pass the limit of all clients, as an ordinary request does. A handler without `limits`
+    /// has not asked to refuse an address, which may be a proxy's.
     pub async fn admit_preflight(
         &self,
         handler: &str,
         limits: &[ClientLimit],
         address: IpAddr,
-    ) -> Result<PendingPreflight<'_>, Status> {
+    ) -> Result<Option<PendingPreflight>, Status> {
         let limit_of = |rate| ClientLimit {
             name: format!("{handler}/OPTIONS").into(),
             per: ClientKind::Address,
@@ -89,7 +92,8 @@ impl ClientRates {
             .iter()
             .map(|limit| ClientLimit { per: limit.per, ..limit_of(limit.rate) })
             .collect();
-        if limits.is_empty() {
+        let is_only_global = limits.is_empty();
+        if is_only_global {
             limits.push(limit_of(CallRate {
                 calls: MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX,
                 period_ms: 60_000,
@@ -102,8 +106,11 @@ impl ClientRates {
             limits.iter().map(|limit| (limit, counts.keys(limit, None, address))).collect();
         let refusal = counts.refusal(&keyed, clock::unix_ms());
         drop(counts);
+        if is_only_global && refusal.is_some() {
+            return Ok(None);
+        }
         self.refuse(refusal)?;
-        Ok(PendingPreflight { rates: self, limits, address, _turn: turn })
+        Ok(Some(PendingPreflight { counts: self.counts.clone(), limits, address, _turn: turn }))
     }
 
     fn refuse(&self, refusal: Option<(&ClientLimit, u64)>) -> Result<(), Status> {
@@ -117,16 +124,16 @@ impl ClientRates {
     }
 }
 
-impl PendingPreflight<'_> {
-    /// The handler has responded as to a preflight.
+impl PendingPreflight {
+    /// The handler has responded as to a preflight, and has done no work.
     pub fn waive(mut self) {
         self.limits.clear();
     }
 }
 
-impl Drop for PendingPreflight<'_> {
+impl Drop for PendingPreflight {
     fn drop(&mut self) {
-        self.rates.counts.lock().count(&self.limits, None, self.address, clock::unix_ms());
+        self.counts.lock().count(&self.limits, None, self.address, clock::unix_ms());
     }
 }
 
@@ -265,13 +272,23 @@ mod tests {
                 let Ok(pending) = rates.admit_preflight("S", &limits, ada).await else { return 0 };
                 tokio::task::yield_now().await;
                 if is_understood {
-                    pending.waive();
+                    pending.unwrap().waive();
                 }
                 1
             });
             let runs: Vec<u32> = futures_util::future::join_all(burst).await;
             assert_eq!(runs.iter().sum::<u32>(), wanted);
         }
+    }
+
+    #[tokio::test]
+    async fn further_mistaken_preflights_are_left_to_the_global_limit() {
+        let rates = ClientRates::new(Metrics::default());
+        let proxy = IpAddr::from([192, 0, 2, 1]);
+        for _ in 0..MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX {
+            assert!(rates.admit_preflight("S", &[], proxy).await.unwrap().is_some());
+        }
+        assert!(rates.admit_preflight("S", &[], proxy).await.unwrap().is_none());
     }
 
     #[test]

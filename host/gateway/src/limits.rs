@@ -131,6 +131,7 @@ pub const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 1_024;
 /// The SDKs stream a larger response, so the host does not compress it.
 pub const HANDLER_WHOLE_RESPONSE_BYTES_MAX: usize = MIB;
 /// The preflights of one address that a handler may take for ordinary requests, if it limits only all clients together.
+/// Further ones use up that limit.
 pub const MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX: u32 = 10;
 
 // Rates for each caller or address.

@@ -20,6 +20,7 @@ use stead_proto::web::v1::HandlerRequest;
 
 use crate::body::Body;
 use crate::call_log::LoggedCall;
+use crate::client_rates::PendingPreflight;
 use crate::connections::ConnectionNumber;
 use crate::edge_span::EdgeSpan;
 use crate::head::{self, X_REQUEST_ID};
@@ -216,7 +217,7 @@ impl<'a> WebExchange<'a> {
     async fn refuses_strangers(&mut self, handler: &MountedHandler) -> bool {
         let Some(mut parts) = preflight::before(self.parts) else { return false };
         parts.headers.insert(ORIGIN, HeaderValue::from_static("https://stranger.invalid"));
-        match self.run_preflight(handler, &parts).await {
+        match self.run_preflight(handler, &parts, true, None).await {
             Ok(response) => OriginGrant::of(&response, &parts.headers).is_none(),
             Err(status) => status.http_status() == 403,
         }
@@ -234,30 +235,26 @@ impl<'a> WebExchange<'a> {
         let is_limited = !limits.is_empty() || method.limit.is_some();
         let pending = match edge.backend.client_rates() {
             Some(rates) if is_limited => {
-                Some(rates.admit_preflight(service.name.as_str(), limits, address).await?)
+                rates.admit_preflight(service.name.as_str(), limits, address).await?
             }
             _ => None,
         };
-        let response = self.run_preflight(handler, parts).await?;
-        if let Some(pending) = pending
-            && preflight::is_understood(&response)
-        {
-            pending.waive();
-        }
-        Ok(response)
+        self.run_preflight(handler, parts, pending.is_some(), pending).await
     }
 
     async fn run_preflight(
         &mut self,
         handler: &MountedHandler,
         parts: &Parts,
+        is_free: bool,
+        pending: Option<PendingPreflight>,
     ) -> Result<Response<Body>, Status> {
         let Self { edge, remote, .. } = *self;
         let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts)?;
         let address = remote.client_address(&parts.headers);
-        let visit = HandlerVisit { address, body_bytes: 0, is_head: false, is_preflight: true };
+        let visit = HandlerVisit { address, body_bytes: 0, is_head: false, is_preflight: is_free };
         let request = self.request(handler, &head, self.metadata.clone());
-        run_handler(edge, handler, parts, request, None, visit).await
+        run_handler(edge, handler, parts, request, None, visit, pending).await
     }
 
     async fn call(
@@ -290,7 +287,7 @@ impl<'a> WebExchange<'a> {
         let metadata = std::mem::take(&mut self.metadata);
         let request =
             self.request(handler, &HandlerRequest { body, more: rest.is_some(), ..head }, metadata);
-        run_handler(edge, handler, parts, request, rest, visit).await
+        run_handler(edge, handler, parts, request, rest, visit, None).await
     }
 
     fn request(
@@ -358,10 +355,19 @@ async fn run_handler(
     request: Request,
     rest: Option<Input>,
     visit: HandlerVisit,
+    pending: Option<PendingPreflight>,
 ) -> Result<Response<Body>, Status> {
     let actions =
         edge.backend.actions().ok_or_else(|| Status::internal("this port has no actions"))?;
-    let handled = actions.handle(handler.settings.clone(), request, rest, visit);
+    let settings = handler.settings.clone();
+    let handled: BoxFuture<'_, _> = match pending {
+        Some(pending) => {
+            let actions = actions.clone();
+            let handled = async move { actions.handle(settings, request, rest, visit).await };
+            Box::pin(preflight::settle(pending, handled))
+        }
+        None => actions.handle(settings, request, rest, visit),
+    };
     let (mut head, body) = handled.await?.into_parts();
     let encodings = parts.headers.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
     match body {

@@ -35,7 +35,7 @@ use stead_common::{InFlight, InFlightPermit, LogThrottle, Status, has_share, ran
 use stead_registry::{InHand, Registry, Service};
 
 pub(crate) use effects::name_unstarted;
-pub use handler::{HandlerBody, HandlerVisit};
+pub use handler::{HandlerBody, HandlerVisit, IdlePreflight};
 pub use response_head::{is_kept_from_handlers, is_named_in};
 pub use stream::{Input, Messages, Output, Replies};
 

@@ -83,6 +83,8 @@ pub const HANDLER_COSTLY_BODY_BYTES_MIN: usize = 64 * KIB;
 pub const HANDLER_DEEP_BODY_BYTES_MIN: usize = 2 * KIB;
 /// How long the piece that completes a `content-length` waits for the end of its stream.
 pub const HANDLER_STREAM_END_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long the response to a preflight waits for its handler's end.
+pub const PREFLIGHT_END_WAIT_MAX: Duration = Duration::from_millis(500);
 /// How long a handler may go on after its streamed response has lost the client.
 pub const HANDLER_STREAM_GRACE: Duration = Duration::from_secs(5);
 /// The time in which the last pieces of a failed response can leave.

@@ -11,7 +11,10 @@ use http::header::{
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 
+use crate::client_rates::PendingPreflight;
 use crate::pages;
+use stead_common::Status;
+use stead_runtime::action::{HandlerBody, IdlePreflight};
 
 /// A handler's permission for the origin of one request.
 pub struct OriginGrant {
@@ -59,8 +62,23 @@ pub fn is_preflight(Parts { method, headers, .. }: &Parts) -> bool {
         && !has_credentials(headers)
 }
 
+/// Waives a preflight that has done no work. This takes a task, because the handler goes on when its client leaves.
+pub async fn settle(
+    pending: PendingPreflight,
+    handled: impl Future<Output = Result<Response<HandlerBody>, Status>> + Send + 'static,
+) -> Result<Response<HandlerBody>, Status> {
+    let settled = stead_common::spawn(async move {
+        let response = handled.await?;
+        if is_understood(&response) && response.extensions().get::<IdlePreflight>().is_some() {
+            pending.waive();
+        }
+        Ok::<_, Status>(response)
+    });
+    settled.await.map_err(|_| Status::internal("the host failed while it ran a preflight"))?
+}
+
 /// Whether the handler has taken a preflight for one. Code that ignores the method has done its usual work instead.
-pub fn is_understood<B>(response: &Response<B>) -> bool {
+fn is_understood<B>(response: &Response<B>) -> bool {
     let headers = response.headers();
     headers.contains_key(ACCESS_CONTROL_ALLOW_METHODS)
         || headers.contains_key(ACCESS_CONTROL_ALLOW_HEADERS)
@@ -90,4 +108,27 @@ pub fn before(request: &Parts) -> Option<Parts> {
 
 fn has_credentials(request: &HeaderMap) -> bool {
     request.contains_key(COOKIE) || request.contains_key(AUTHORIZATION)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::client_rates::ClientRates;
+    use stead_common::telemetry::Metrics;
+
+    #[tokio::test]
+    async fn a_cancelled_preflight_is_waived_like_any_other() {
+        let rates = ClientRates::new(Metrics::default());
+        for _ in 0..=crate::limits::MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX {
+            let pending = rates.admit_preflight("S", &[], [192, 0, 2, 1].into()).await.unwrap();
+            let handled = async {
+                tokio::task::yield_now().await;
+                let head = Response::builder().header(ACCESS_CONTROL_ALLOW_METHODS, "PUT");
+                Ok(head.extension(IdlePreflight).body(HandlerBody::Whole("".into())).unwrap())
+            };
+            assert!(settle(pending.expect("it is free"), handled).now_or_never().is_none());
+        }
+    }
 }

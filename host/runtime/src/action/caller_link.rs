@@ -28,6 +28,8 @@ pub(super) struct CallerLink {
     address_requests: Option<Arc<AtomicUsize>>,
     /// An HTTP handler has given the head of its response.
     has_responded: AtomicBool,
+    /// An HTTP handler has made a call, an effect or a request, or has crashed. Only certain after its end.
+    has_worked: AtomicBool,
     /// Why a stream cannot go on, for the caller. The guest learns only that the caller is gone.
     pub(super) broken: Mutex<Option<Status>>,
     /// When the guest last got a piece of its request.
@@ -59,6 +61,14 @@ impl CallerLink {
 
     pub(super) fn count_body(&self, bytes: usize) {
         self.body_bytes.fetch_add(bytes, SeqCst);
+    }
+
+    pub(super) fn note_work(&self) {
+        self.has_worked.store(true, SeqCst);
+    }
+
+    pub(super) fn has_worked(&self) -> bool {
+        self.has_worked.load(SeqCst)
     }
 
     pub(super) fn note_response(&self) {

@@ -41,6 +41,10 @@ pub struct HandlerVisit {
     pub is_preflight: bool,
 }
 
+/// Marks the response to a preflight whose handler has ended without a call, an effect or an outgoing request.
+#[derive(Clone, Copy)]
+pub struct IdlePreflight;
+
 pub enum HandlerBody {
     Whole(Bytes),
     /// After an error the response must not look complete.
@@ -154,6 +158,9 @@ impl HandlerCall {
         let first = self.first_piece().await?;
         self.link.note_response();
         let mut head = response_head::read(&first).map_err(|reason| self.malformed(reason))?;
+        if self.visit.is_preflight && Box::pin(self.ends_without_work()).await {
+            head.extensions_mut().insert(IdlePreflight);
+        }
         let length = response_head::take_length(head.headers_mut());
         let has_no_body = matches!(
             head.status(),
@@ -248,6 +255,14 @@ impl HandlerCall {
             }
         }
         Ok(())
+    }
+
+    /// A handler may do its work after the head of its response.
+    async fn ends_without_work(&mut self) -> bool {
+        if let Some(release) = &mut self.release {
+            _ = tokio::time::timeout(limits::PREFLIGHT_END_WAIT_MAX, release.closed()).await;
+        }
+        self.has_ended() && !self.link.has_worked()
     }
 
     fn has_ended(&self) -> bool {

@@ -83,6 +83,9 @@ impl HostCalls for ActionCalls {
             );
             return std::future::ready(Err(fault)).boxed();
         };
+        if !effects.is_empty() || matches!(answer, Answer::Forward(_)) {
+            self.call.link.note_work();
+        }
         let effects = self.call.effects.hand_over(effects);
         let turn = take_turn(self.sending.get_or_insert_with(|| Arc::new(Semaphore::new(1))));
         let call = self.call.clone();
@@ -94,6 +97,7 @@ impl HostCalls for ActionCalls {
     }
 
     fn announce(&mut self, effect: AnnouncedEffect) {
+        self.call.link.note_work();
         self.call.effects.announce(effect);
     }
 

@@ -208,6 +208,7 @@ impl Inner {
         let Conclusion { answer, effects } = match handled {
             Ok(conclusion) => conclusion,
             Err(failure) => {
+                link.note_work();
                 let status = link
                     .refusal_of_body(&request, &failure)
                     .unwrap_or_else(|| instance.explain(self.crashed(&request, "", &failure)));
@@ -225,6 +226,9 @@ impl Inner {
             for_visitor(&request, instance.explain(rejection.into()), instance.lacks_grant())
         });
         let has_acted = !effects.is_empty() || instance.has_reached_out();
+        if is_handler && (has_acted || matches!(answer, Ok(Answer::Forward(_)))) {
+            link.note_work();
+        }
         place.keep(instance);
         if let Some(call) = shared {
             let due = call.effects.hand_over(effects);

@@ -155,6 +155,24 @@ async fn a_handler_sees_only_listed_hosts() {
 }
 
 #[tokio::test]
+async fn a_preflight_that_does_work_is_counted() {
+    let host = Options::default().argument("--trusted-proxies=127.0.0.1").start().await;
+    host.deploy("interop").await;
+    let [site, _] = sites_at(&host, "/web/rare");
+    for (work, address) in [("call", "192.0.2.1"), ("effect", "192.0.2.2"), ("late", "192.0.2.3")] {
+        let preflight = [
+            ("origin", "https://app.example"),
+            ("access-control-request-method", "PUT"),
+            ("x-forwarded-for", address),
+        ];
+        for status in [200, 429] {
+            let response = site.send(&format!("OPTIONS /careless?{work}"), &preflight, "").await;
+            assert_eq!(response.status, status, "{work}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_guards_follow_the_cors_of_a_handler_and_preflights_use_up_no_rate() {
     let host = stead_tests::Host::with_guest("interop").await;
     let [site, over_http2] = sites_at(&host, "/web");

@@ -50,6 +50,18 @@ impl Handler for Site {
                 response = response.header("access-control-allow-origin", "https://app.example");
                 "".into()
             }
+            "careless" => {
+                response = response.header("access-control-allow-methods", "POST");
+                let work = KeeperClient::look(Wish { id: query.clone(), ..Wish::default() });
+                match &*query {
+                    "call" => ctx.call(work).map(|_| "".into())?,
+                    "late" => ResponseBody::stream(move |ctx, _| ctx.call(work).map(drop)),
+                    _ => {
+                        ctx.effect(work);
+                        "".into()
+                    }
+                }
+            }
             "shared-with-all" => {
                 response = response
                     .header("access-control-allow-origin", &head.headers["origin"])
