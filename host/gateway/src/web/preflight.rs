@@ -9,7 +9,7 @@ use http::header::{
     AUTHORIZATION, COOKIE, HOST, ORIGIN, VARY,
 };
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 
 use crate::client_rates::PendingPreflight;
 use crate::pages;
@@ -26,10 +26,10 @@ pub struct OriginGrant {
 impl OriginGrant {
     pub fn of<B>(response: &Response<B>, request: &HeaderMap) -> Option<Self> {
         let headers = response.headers();
-        let origin = headers.get(ACCESS_CONTROL_ALLOW_ORIGIN)?;
+        let origin = single(headers, ACCESS_CONTROL_ALLOW_ORIGIN)?;
         let fits = origin == "*" || Some(origin) == request.get(ORIGIN);
         let has_credentials =
-            headers.get(ACCESS_CONTROL_ALLOW_CREDENTIALS).is_some_and(|value| value == "true");
+            single(headers, ACCESS_CONTROL_ALLOW_CREDENTIALS).is_some_and(|value| value == "true");
         (fits && response.status().is_success())
             .then(|| Self { origin: origin.clone(), has_credentials })
     }
@@ -97,6 +97,7 @@ pub fn before(request: &Parts) -> Option<Parts> {
     uri.path_and_query = request.uri.path().parse().ok();
     let mut preflight = Request::options(uri)
         .version(request.version)
+        .header("accept", "*/*")
         .header(ACCESS_CONTROL_REQUEST_METHOD, request.method.as_str());
     for (name, value) in &request.headers {
         if name == HOST || name == ORIGIN || name.as_str().starts_with("x-forwarded-") {
@@ -104,6 +105,13 @@ pub fn before(request: &Parts) -> Option<Parts> {
         }
     }
     Some(preflight.body(()).ok()?.into_parts().0)
+}
+
+/// A browser joins the values of a repeated header, which then match nothing.
+fn single(headers: &HeaderMap, name: HeaderName) -> Option<&HeaderValue> {
+    let mut values = headers.get_all(name).into_iter();
+    let first = values.next();
+    if values.next().is_some() { None } else { first }
 }
 
 fn has_credentials(request: &HeaderMap) -> bool {
@@ -117,6 +125,16 @@ mod tests {
     use super::*;
     use crate::client_rates::ClientRates;
     use stead_common::telemetry::Metrics;
+
+    #[test]
+    fn a_repeated_origin_grants_nothing() {
+        let mut response = Response::new(());
+        for is_granted in [true, false] {
+            let any = HeaderValue::from_static("*");
+            response.headers_mut().append(ACCESS_CONTROL_ALLOW_ORIGIN, any);
+            assert_eq!(OriginGrant::of(&response, &HeaderMap::new()).is_some(), is_granted);
+        }
+    }
 
     #[tokio::test]
     async fn a_cancelled_preflight_is_waived_like_any_other() {
