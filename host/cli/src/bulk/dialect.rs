@@ -25,6 +25,8 @@ pub struct CsvDialect {
     /// Whether `""` differs from a cell with nothing in it.
     pub has_empty_texts: bool,
     pub has_backslashes: bool,
+    /// A backslash that is no escape rules out the text format.
+    has_plain_backslashes: bool,
     has_null_escapes: bool,
     /// If every cell has quotes, they do not tell a text from a mark for null.
     has_only_quotes: bool,
@@ -70,6 +72,7 @@ impl CsvDialect {
             has_rejected_lines,
             has_empty_texts: origin != CellOrigin::Unknown || !has_quoted_names,
             has_backslashes: false,
+            has_plain_backslashes: false,
             has_null_escapes,
             has_only_quotes: has_quoted_names
                 && (!is_export || !spelling.null.is_empty())
@@ -81,10 +84,22 @@ impl CsvDialect {
     }
 
     pub fn survey(&mut self, cell: &CsvCell) {
-        self.has_backslashes |= cell.text.contains('\\');
+        if cell.text.contains('\\') {
+            self.has_backslashes = true;
+            self.has_plain_backslashes |= database::unescaped(&cell.text).is_none();
+        }
         self.has_null_escapes |=
             self.nulls.is_empty() && !cell.is_quoted && cell.text == NULL_ESCAPE;
         self.has_only_quotes &= cell.is_quoted;
+    }
+
+    /// Nothing but its backslashes suggests that MySQL wrote the file, so they stay as they are.
+    pub fn warning_of_escapes(&self) -> Option<String> {
+        let has_only_escapes = self.has_backslashes && !self.has_plain_backslashes;
+        let is_open = self.format.is_none() && !self.may_have_escapes();
+        (has_only_escapes && is_open).then(|| {
+            format!("the backslashes are kept, but all of them could be escapes; {NAME_THE_FORMAT}")
+        })
     }
 
     fn may_have_escapes(&self) -> bool {

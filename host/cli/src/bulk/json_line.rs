@@ -46,6 +46,8 @@ impl JsonLinesFile {
     /// An option must mean the same column in every line, so all names are read first.
     fn names(&mut self) -> Result<Vec<String>, Failed> {
         let mut names = Vec::new();
+        let mut has_backslashes = false;
+        let mut may_be_from_copy = !self.has_escapes;
         self.lines.rewind()?;
         while let Some(text) = self.next_text()? {
             let json = self.json(&text);
@@ -56,6 +58,10 @@ impl JsonLinesFile {
                 let what =
                     "its backslashes are doubled, as by PostgreSQL's COPY; pass --exact=text";
                 return Err(self.lines.fault(self.lines.number, what));
+            }
+            if may_be_from_copy && json.contains('\\') {
+                has_backslashes = true;
+                may_be_from_copy = !json.replace(r"\\", "").contains('\\') && is_escaped();
             }
             for (name, _) in members.into_iter().flatten() {
                 self.places.entry(name).or_insert_with_key(|name| {
@@ -68,6 +74,10 @@ impl JsonLinesFile {
                     format!("the file has more than the limit of {BULK_COLUMNS_MAX} columns");
                 return Err(self.lines.fault(self.lines.number, what));
             }
+        }
+        if has_backslashes && may_be_from_copy {
+            let warning = "all backslashes are doubled; if PostgreSQL's COPY wrote the file, pass --exact=text";
+            self.lines.warnings.push(warning.into());
         }
         Ok(names)
     }

@@ -33,6 +33,7 @@ pub struct Sheet {
     /// Up to the last column that has a name.
     width: usize,
     has_short_rows: bool,
+    has_repeated_header: bool,
 }
 
 impl Sheet {
@@ -65,9 +66,11 @@ impl Sheet {
             keys,
             width,
             has_short_rows: false,
+            has_repeated_header: false,
         };
         sheet.check_titles(form)?;
         sheet.survey(form)?;
+        sheet.lines.warnings.extend(sheet.dialect.warning_of_escapes());
         sheet.settle(form);
         sheet.rewind()?;
         Ok(sheet)
@@ -118,8 +121,16 @@ impl Sheet {
             // A program writes empty cells for a row of nulls.
             let is_blank =
                 row.is_empty() && (!self.is_exact() || row.cells.len() == 1 && self.width > 1);
-            if !is_blank && !self.repeats_header(&row) {
+            if is_blank {
+                continue;
+            }
+            if !self.repeats_header(&row) {
                 return Ok(Some(row));
+            }
+            if !std::mem::replace(&mut self.has_repeated_header, true) {
+                let line = row.line;
+                let warning = format!("repetitions of the header, first line {line}, are left out");
+                self.lines.warnings.push(warning);
             }
         }
         Ok(None)

@@ -62,6 +62,7 @@ struct ReadFile {
     lines: Result<Vec<InputLine>, Failed>,
     /// The file of rejected lines, if every line of the CSV were rejected.
     rejected: String,
+    warnings: Vec<String>,
 }
 
 fn items(text: &str, options: &[&str]) -> ReadFile {
@@ -75,7 +76,9 @@ fn read(message: &str, text: &str, options: &[&str]) -> ReadFile {
     let args = TypedBulkArgs::parse_from([&["bulk", "S/M", "file"], options].concat()).args;
     let form = RequestForm::new(message.clone(), true, &args).unwrap();
     let mut rejected = String::new();
-    let lines = BulkInput::of_file(file.path(), &args, &form).and_then(|input| match input {
+    let input = BulkInput::of_file(file.path(), &args, &form);
+    let warnings = input.iter().flat_map(BulkInput::warnings).cloned().collect();
+    let lines = input.and_then(|input| match input {
         BulkInput::Csv(mut sheet) => {
             let separator = sheet.written_separator;
             rejected = format!("\u{feff}_line{separator}{}\r\n", sheet.written_header());
@@ -91,7 +94,7 @@ fn read(message: &str, text: &str, options: &[&str]) -> ReadFile {
         }
         BulkInput::Query(..) | BulkInput::Entities(..) => panic!("it is a file"),
     });
-    ReadFile { message, lines, rejected }
+    ReadFile { message, lines, rejected, warnings }
 }
 
 impl ReadFile {

@@ -152,3 +152,15 @@ fn no_row_is_taken_for_a_title_and_no_header_for_a_row() {
     items(titled, &["--exact"]).is_refused("could be data");
     items("id,name,price\na,A\n", &["--exact"]).rejects("3 cells");
 }
+
+#[test]
+fn backslashes_that_could_all_be_escapes_and_repeated_headers_get_a_warning() {
+    let warns = |text: &str, words: &str| {
+        items(text, &[]).warnings.iter().any(|warning| warning.contains(words))
+    };
+    assert!(warns("id,name\na,C:\\\\Data\n", "--exact=text"));
+    assert!(!warns("id,name\na,C:\\Data\n", "--exact=text"));
+    assert!(warns(r#"{"id":"a","name":"one\\ntwo"}"#, "--exact=text"));
+    assert!(!warns(r#"{"id":"a","name":"C:\\Data"}"#, "--exact=text"));
+    assert!(warns("id,name\na,x\nid,name\nb,y\n", "first line 3"));
+}
