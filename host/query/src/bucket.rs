@@ -123,6 +123,10 @@ const ABBREVIATIONS: [(&str, &str); 7] = [
     ("HST", "Etc/GMT+10"),
 ];
 
+pub(crate) fn is_abbreviation(name: &str) -> bool {
+    ABBREVIATIONS.iter().any(|(short, _)| short.eq_ignore_ascii_case(name))
+}
+
 /// The name as the database of zones writes it.
 pub(crate) fn zone_name(name: &str) -> Result<String, String> {
     let abbreviation = ABBREVIATIONS.iter().find(|(short, _)| short.eq_ignore_ascii_case(name));

@@ -142,9 +142,9 @@ impl QueryMethod {
         self.uses.token
     }
 
-    /// The places in the text that PostgreSQL would refuse, or read in another way.
-    pub fn doubts(&self) -> &[String] {
-        &self.uses.doubts
+    /// The places in the text that PostgreSQL would refuse, or that its author may mean in another way.
+    pub fn doubts(&self) -> Vec<&String> {
+        self.uses.doubts.iter().chain(&self.uses.hints).collect()
     }
 
     pub fn uses_claims(&self) -> bool {

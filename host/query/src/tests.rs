@@ -276,11 +276,13 @@ fn doubtful_text_is_refused_for_an_operator_and_reported_for_a_method() {
     ] {
         let text = format!("SELECT {rest}");
         let method = declared("Sum", &text).unwrap();
-        assert!(matches!(method.doubts(), [found] if found.contains(doubt)), "{text}");
+        assert!(matches!(method.doubts()[..], [found] if found.contains(doubt)), "{text}");
         let views = [method.query().sources[0].view.clone()];
         let refusal = crate::AdHocQuery::new(&text, &views, 0, "").err().unwrap();
         assert!(refusal.message.contains(doubt), "{text}: {refusal:?}");
     }
+    let days = "SELECT count(DISTINCT date_trunc('day', ends, 'CET')) AS total FROM lots";
+    assert!(declared("Sum", days).unwrap().doubts()[0].contains("no summer time"));
     let plain = declared("Sum", "SELECT count(*) total -- all\r\nFROM lots /* a */").unwrap();
     assert!(plain.doubts().is_empty());
     let views = [plain.query().sources[0].view.clone()];

@@ -4,7 +4,7 @@ use sqlparser::ast::{
     DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned,
 };
 
-use crate::bucket::{TimeUnit, zone_name};
+use crate::bucket::{TimeUnit, is_abbreviation, zone_name};
 use crate::letter_case::LetterCase;
 use crate::parse::scope::{QueryScope, comparable, fault_at};
 use crate::parse::term::type_name;
@@ -192,6 +192,12 @@ impl QueryScope<'_> {
             constant = self.constant_text(zone)?;
             if let Constant::Literal(SqlValue::Text(name)) = &constant {
                 zone_name(name).map_err(|fault| fault_at(zone.span(), &fault))?;
+                if is_abbreviation(name) {
+                    let hint = format!(
+                        "'{name}' has no summer time; name a place such as 'Europe/Berlin', or a fixed zone such as 'Etc/GMT-1'"
+                    );
+                    self.uses.hints.push(fault_at(zone.span(), &hint));
+                }
             }
         }
         let is_nullable = of.is_nullable;

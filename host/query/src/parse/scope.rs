@@ -23,6 +23,8 @@ pub(crate) struct QueryUses {
     pub clock: bool,
     /// The places where the answer depends on a guess at the text, as sentences for its author.
     pub doubts: Vec<String>,
+    /// The places that are read as in PostgreSQL, but that few authors mean in that way.
+    pub hints: Vec<String>,
 }
 
 #[derive(Default)]
