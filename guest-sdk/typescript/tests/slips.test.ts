@@ -292,3 +292,14 @@ export default action(Actor, { service: Notes });`;
     expect.stringMatching(/is used as JSON.*\(src\/index.js:7\)$/),
   ]);
 });
+
+const Card = message("test.Card", () => [[1, "note", Note]]);
+
+test.each([
+  [{ note: [1] }, "the property note is an array instead of a test.Note"],
+  [{ note: new Map([["text", "a"]]) }, "note is a Map"],
+  [{ note: new Date(0) }, "note is a Date"],
+  [[{ note: {} }], "a value is an array instead of a test.Card"],
+])("a built-in object in the place of a message is named: %o", async (given, text) => {
+  expect(await warnings(() => Card(given))).toEqual([expect.stringContaining(text)]);
+});

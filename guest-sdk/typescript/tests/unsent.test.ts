@@ -48,3 +48,18 @@ test("the build warns of a message that is created and thrown away", () => {
   const lines = stderr.match(/(?<=^warning: src\/index.js:)\d+(?=: this test.Note is never used.*ctx.emit)/gm);
   expect([lines, status]).toEqual([["5", "6", "7"], 0]);
 });
+
+test("the build warns of calls in a list that is thrown away", () => {
+  const { stderr, status } = build(
+    handler([
+      "note.run(async () => { await Promise.all([Notes.add(note), Notes.add(note)]); });",
+      "note.run(async () => { await Promise.allSettled(note.all.map((each) => Notes.add(each))); });",
+      "note.run(async () => { await Promise.all([...note.all.map(async (each) => { return await Notes.add(each); })]); });",
+      "note.all.map((each) => Notes.add(each));",
+      "note.run(async () => { await Promise.all(note.all.map((each) => ctx.call(Notes.add(each)))); });",
+      "note.all.map((each) => Notes.add(each)).map((call) => ctx.effect(call));",
+    ]),
+  );
+  const lines = stderr.match(/(?<=^warning: src\/index.js:)\d+(?=: this call is never sent)/gm);
+  expect([lines, status]).toEqual([["5", "6", "7", "8"], 0]);
+});

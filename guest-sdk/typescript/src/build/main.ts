@@ -24,7 +24,7 @@ import { type Project, readProject } from "./project.js";
 import { withPlainHandlerErrors } from "./handler-errors.js";
 import { buildOnRequest } from "./standby.js";
 import { typecheck } from "./typecheck.js";
-import { refuseUnsentCalls, unusedMessageWarnings } from "./unsent.js";
+import { refuseUnsentCalls, unsentListWarnings, unusedMessageWarnings } from "./unsent.js";
 import { uses } from "./uses.js";
 import { WarmTypes } from "./warm-types.js";
 import { linkWasm } from "./wasm/link.js";
@@ -64,7 +64,8 @@ async function build(descriptors: string, { bundler, loader, types }: Tools): Pr
   for (const warning of project.warnings) console.error(`warning: ${warning}`);
   const bundled = bundler.bundle(project);
   const ready = bundled.then((bundle) => {
-    for (const warning of [...bundle.warnings, ...unusedMessageWarnings(bundle)]) console.error(`warning: ${warning}`);
+    const unused = [...unsentListWarnings(bundle), ...unusedMessageWarnings(bundle)];
+    for (const warning of [...bundle.warnings, ...unused]) console.error(`warning: ${warning}`);
     return prepared(project, bundle, set);
   });
   const component = ready.then(async ({ task, optional }) => {

@@ -3,7 +3,7 @@
 import type { AnyNode, VariableDeclarator } from "acorn";
 import type { Bundle } from "./bundle.js";
 import { Failure } from "./failure.js";
-import { discardedBy, ofType, within } from "./syntax.js";
+import { discardedBy, ends, ofType, within } from "./syntax.js";
 
 const UNSENT = "this call is never sent; give it to `ctx.effect`, `ctx.together`, `ctx.step`, `ctx.call`, `ctx.timer` or `ctx.forward`";
 const UNRETURNED = "this forward is never sent; write `return` before it, or `yield` in a stream";
@@ -12,12 +12,7 @@ const UNUSED = "is never used; pass it to `ctx.emit` or `ctx.update`, or return 
 
 /** Looks only at the user's own files. The bundler numbers names that would hide one of the top level, so those are unique. */
 export function refuseUnsentCalls({ sources }: Bundle, tree: AnyNode): void {
-  const services = new Set(ofType(tree, "VariableDeclarator").flatMap(serviceDeclaredBy));
-  const isCall = (node: AnyNode | undefined): boolean => {
-    const [owner, method] = methodOf(node);
-    if (owner?.type === "Identifier") return services.has(owner.name) && !(method in Object.prototype);
-    return /^with(Metadata|Timeout|IdempotencyKey)$/.test(method) && isCall(owner);
-  };
+  const isCall = isCallIn(tree);
   const faultOf = (node: AnyNode): string | undefined => {
     if (node.type === "AwaitExpression") return faultOf(node.argument);
     if (node.type === "NewExpression") return isNamed(node.callee, "Rejection") ? UNTHROWN : undefined;
@@ -35,6 +30,17 @@ export function refuseUnsentCalls({ sources }: Bundle, tree: AnyNode): void {
     return place ? [`${place}: ${fault}`] : [];
   });
   if (faults.length > 0) throw new Failure(faults.join("\n"));
+}
+
+/** Calls in a list that is thrown away, as in `await Promise.all([..])`. They only warn, so that such programs still build. */
+export function unsentListWarnings({ sources, tree }: Bundle): string[] {
+  const isCall = isCallIn(tree);
+  const isUnsent = (node: AnyNode): boolean => isCall(node.type === "AwaitExpression" ? node.argument : node);
+  return discardedInOwnCode(sources, tree).flatMap((node) => {
+    const call = elementsOf(node).find(isUnsent);
+    const place = call && sources.placeOf(call);
+    return place ? [`${place}: ${UNSENT}`] : [];
+  });
 }
 
 /** These only warn: code may create a message just to see whether that throws. */
@@ -64,6 +70,39 @@ export function makesMessageIn(tree: AnyNode): (callee: AnyNode) => boolean {
     if (callee.type === "Identifier") return types.has(callee.name);
     return callee.type === "MemberExpression" && callee.object.type === "Identifier" && services.has(callee.object.name);
   };
+}
+
+function isCallIn(tree: AnyNode): (node: AnyNode | undefined) => boolean {
+  const services = new Set(ofType(tree, "VariableDeclarator").flatMap(serviceDeclaredBy));
+  const isCall = (node: AnyNode | undefined): boolean => {
+    const [owner, method] = methodOf(node);
+    if (owner?.type === "Identifier") return services.has(owner.name) && !(method in Object.prototype);
+    return /^with(Metadata|Timeout|IdempotencyKey)$/.test(method) && isCall(owner);
+  };
+  return isCall;
+}
+
+/** The expressions that give a list its elements, as far as the list itself shows them. */
+function elementsOf(list: AnyNode): AnyNode[] {
+  if (list.type === "AwaitExpression") return elementsOf(list.argument);
+  if (list.type === "ArrayExpression") {
+    const elements = list.elements.filter((element) => element !== null);
+    return elements.flatMap((element) => (element.type === "SpreadElement" ? elementsOf(element.argument) : ends(element)));
+  }
+  if (list.type !== "CallExpression") return [];
+  const [owner, method] = methodOf(list);
+  const last = list.arguments.at(-1);
+  if (!last) return [];
+  if (isNamed(owner, "Promise") && /^(all|allSettled|any|race)$/.test(method)) return elementsOf(last);
+  const isMapping = method === "map" || method === "flatMap" || (isNamed(owner, "Array") && method === "from");
+  return isMapping ? resultsOf(last) : [];
+}
+
+function resultsOf(callback: AnyNode): AnyNode[] {
+  if (callback.type !== "ArrowFunctionExpression" && callback.type !== "FunctionExpression") return [];
+  if (callback.body.type !== "BlockStatement") return ends(callback.body);
+  const last = callback.body.body.at(-1);
+  return last?.type === "ReturnStatement" && last.argument ? ends(last.argument) : [];
 }
 
 function discardedInOwnCode(sources: Bundle["sources"], tree: AnyNode): AnyNode[] {

@@ -51,6 +51,12 @@ export function droppedProperties(typeName: string, fields: Declaration, value: 
       if (!describesCall) found.add(describeUnsent(part.value, `a ${part.typeName}`));
       continue;
     }
+    const kind = builtInKindOf(part.value);
+    if (kind) {
+      const subject = part.prefix ? `the property ${part.prefix.slice(0, -1)}` : "a value";
+      found.add(`${subject} is ${kind} instead of a ${part.typeName}, so its content is dropped: convert it`);
+      continue;
+    }
     const keys = Object.keys(part.value);
     for (const key of keys) {
       if (key.startsWith("$")) continue;
@@ -75,6 +81,14 @@ export function describeDropped(path: string, typeName: string, meant: string | 
   return `the property ${path} is dropped, because ${typeName} has no such field: ${cure}`;
 }
 
+/** The codec takes these objects for messages, and finds no fields in them. */
+function builtInKindOf(value: object): string | undefined {
+  if (Array.isArray(value) || ArrayBuffer.isView(value)) return "an array";
+  if (value instanceof Map) return "a Map";
+  if (value instanceof Set) return "a Set";
+  return value instanceof Date ? "a Date" : undefined;
+}
+
 /** Undefined if the value chooses no field of a oneof. */
 function fieldFor(candidates: readonly Field[], value: unknown): Field | undefined {
   const chosen = (value as { case?: unknown } | undefined)?.case;
@@ -87,7 +101,9 @@ function partsIn(path: string, [, name, type, label]: Field, given: unknown): Pa
     return { prefix, typeName: type.$type, fields: declarationOf(type), value };
   };
   if (label === "oneof") return [part(`${path}.${name}.`, (given as { value: unknown }).value)];
-  if (!Array.isArray(given) && !(given instanceof Map)) return [part(`${path}.`, given)];
+  if (label !== "repeated" && label !== "map") return [part(`${path}.`, given)];
+  // The codec refuses any other collection.
+  if (!Array.isArray(given) && !(given instanceof Map)) return [];
   const parts: Part[] = [];
   for (const element of given.values()) {
     if (parts.push(part(`${path}[].`, element)) === ELEMENTS_MAX) break;
