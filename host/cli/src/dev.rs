@@ -2,6 +2,7 @@
 //!
 //! The host is a child process, so its log can be shown in a form for developers.
 
+mod config_file;
 mod forced;
 mod host;
 pub mod lines;
@@ -20,6 +21,7 @@ use stead_proto::admin::v1 as api;
 use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{AdminPort, DevArgs, TrustedCertificates};
 use crate::build::{self, BuildOptions, Packages, StandbyBuilder, ToolMessages};
+use crate::dev::config_file::WatchedConfig;
 use crate::dev::forced::ForcedDeploy;
 use crate::dev::host::DevHost;
 use crate::dev::settings::DevSettings;
@@ -47,6 +49,7 @@ pub async fn run(mut args: DevArgs, typed: &ArgMatches, out: &Printer) -> Result
     staged(&project, &args)?;
     args.allow.iter().filter_map(|it| deploy::mistyped_rule(it)).for_each(|text| out.warn(&text));
     let settings = DevSettings::new(&project, &args, typed, out)?;
+    let mut config = WatchedConfig::new(settings.config.clone());
     let mut signals = Signals::listen().context("signals cannot be received")?;
     loop {
         if let Some(data) = settings.own_data.as_ref().filter(|_| args.reset) {
@@ -71,6 +74,7 @@ pub async fn run(mut args: DevArgs, typed: &ArgMatches, out: &Printer) -> Result
         };
         let wants_reset = tokio::select! {
             failed = host.show_lines(out) => Err(failed),
+            never = config.warn_of_changes(out) => match never {},
             () = session.until_reset() => Ok(true),
             _ = signals.next() => Ok(false),
         };

@@ -40,6 +40,8 @@ pub struct DevSettings {
     /// What a reset deletes. None if flags name other places.
     pub own_data: Option<PathBuf>,
     pub cache: PathBuf,
+    /// The developer's file of settings for the host. It need not exist.
+    pub config: PathBuf,
     pub token_secret: PathBuf,
     /// By their long names. A switch has no values.
     flags: BTreeMap<String, Vec<OsString>>,
@@ -71,6 +73,7 @@ impl DevSettings {
         let cache = host.cache.clone().map(PathBuf::from).or_else(sdk::compiled_dir);
         let cache = cache.unwrap_or_else(|| data.join("compiled"));
         let mut config = project.dir.join("stead.toml");
+        let own_config = host.config.as_ref().map_or_else(|| config.clone(), PathBuf::from);
         if !config.exists() {
             // Otherwise the host would read the file of the working directory.
             config = dir.join("empty.toml");
@@ -104,7 +107,14 @@ impl DevSettings {
             out.say(&format!("the host gets {}", taken.join(", ")));
         }
         warn_of_withheld(&withheld, typed, out);
-        Ok(Self { own_data: (!is_elsewhere).then_some(data), cache, token_secret, flags, withheld })
+        Ok(Self {
+            own_data: (!is_elsewhere).then_some(data),
+            cache,
+            config: own_config,
+            token_secret,
+            flags,
+            withheld,
+        })
     }
 
     pub fn give_to(&self, serve: &mut Command) {
