@@ -32,6 +32,8 @@ pub struct Sheet {
     keys: Vec<usize>,
     /// Up to the last column that has a name.
     width: usize,
+    /// The number of cells in the shortest row.
+    cells_min: usize,
     has_short_rows: bool,
     has_repeated_header: bool,
 }
@@ -65,6 +67,7 @@ impl Sheet {
             columns,
             keys,
             width,
+            cells_min: usize::MAX,
             has_short_rows: false,
             has_repeated_header: false,
         };
@@ -154,7 +157,12 @@ impl Sheet {
             !self.is_exact() && !self.dialect.has_rejected_lines && !form.spelling.allow_totals;
         let mut sums = RunningTotals::new(self.width, self.keys.clone());
         let mut suspect = None;
+        let mut footer = None;
         while let Some(row) = self.row()? {
+            self.cells_min = self.cells_min.min(row.cells.len());
+            if !row.is_empty() {
+                footer = self.footer_fault(&row);
+            }
             for (column, cell) in self.columns.iter_mut().zip(&row.cells) {
                 self.dialect.survey(cell);
                 if let Some(column) = column
@@ -164,7 +172,7 @@ impl Sheet {
                 }
             }
             self.check_is_no_header(&row, &known)?;
-            if !may_have_totals {
+            if !may_have_totals || footer.is_some() {
                 continue;
             }
             let cells = row.trimmed();
@@ -177,7 +185,7 @@ impl Sheet {
                 RowRole::Data => suspect = None,
             }
         }
-        suspect.map_or(Ok(()), Err)
+        footer.or(suspect).map_or(Ok(()), Err)
     }
 
     fn settle(&mut self, form: &RequestForm) {
@@ -191,6 +199,15 @@ impl Sheet {
         } else if has_points {
             self.written_separator = ",";
         }
+    }
+
+    fn footer_fault(&self, row: &CsvRecord) -> Option<Failed> {
+        let [only] = &row.cells[..] else { return None };
+        if only.is_quoted || !totals::is_row_count(only.trimmed()) {
+            return None;
+        }
+        let what = "this looks like psql's count of rows; delete it, or export with `psql --csv`";
+        Some(self.lines.fault(row.line, what))
     }
 
     fn totals_fault(&self, row: &CsvRecord) -> Failed {
@@ -268,6 +285,14 @@ impl Sheet {
             let what =
                 format!("the header has {} cells, and this line {}", self.width, cells.len());
             return Err(CellFault::Invalid(what));
+        }
+        // Merely rejecting such lines would gather them in a file where all rows have the surplus.
+        if cells.len() > self.columns.len().max(self.cells_min) {
+            let what = format!(
+                "this line has {} cells, more than the header and other lines; put quotes around a cell that contains the separator, or delete the empty cells at the end",
+                cells.len()
+            );
+            return Err(CellFault::Ambiguous(what));
         }
         let mut values = Vec::with_capacity(cells.len());
         for (at, (column, cell)) in self.columns.iter().zip(cells).enumerate() {

@@ -137,7 +137,7 @@ fn has_word(label: &str, words: &str) -> bool {
 }
 
 /// psql ends a table with a line such as `(3 rows)`.
-fn is_row_count(label: &str) -> bool {
+pub fn is_row_count(label: &str) -> bool {
     let words = label.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')?.split_once(' '));
     words.is_some_and(|(count, noun)| {
         numbers::is_digits(count) && noun.starts_with(char::is_alphabetic)

@@ -164,3 +164,28 @@ fn backslashes_that_could_all_be_escapes_and_repeated_headers_get_a_warning() {
     assert!(!warns(r#"{"id":"a","name":"C:\\Data"}"#, "--exact=text"));
     assert!(warns("id,name\na,x\nid,name\nb,y\n", "first line 3"));
 }
+
+#[test]
+fn surplus_empty_cells_pass_only_if_all_rows_have_them() {
+    items("id,price,count\na,1,50,\nb,2,3\nc,4,\n", &[]).is_refused("this line has 4 cells");
+    items("id,price,count\na,1,50,,\nb,2,3,\n", &[]).is_refused("this line has 5 cells");
+    items("id,name\na,x,\n\nb,y,\n", &[])
+        .has(&[json!({"id": "a", "name": "x"}), json!({"id": "b", "name": "y"})]);
+}
+
+#[test]
+fn the_footer_of_psql_is_no_row() {
+    for file in ["id\na\nb\nc\n(3 rows)\n", "id\na\n(1 row)\n\n", "id|name\na|x\n(1 row)\n"] {
+        items(file, &[]).is_refused("psql --csv");
+        items(file, &["--exact"]).is_refused("psql --csv");
+    }
+    items("id\n\"(1 row)\"\n", &["--exact"]).has(&[json!({"id": "(1 row)"})]);
+}
+
+#[test]
+fn a_named_null_keeps_the_backslashes_in_a_file_with_commas() {
+    for exact in ["--exact", "--exact=csv"] {
+        items("id,name\na,x\\by\nb,\\N\n", &[exact, "--null", ""])
+            .has(&[json!({"id": "a", "name": "x\\by"}), json!({"id": "b", "name": "\\N"})]);
+    }
+}
