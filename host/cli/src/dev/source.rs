@@ -93,9 +93,12 @@ impl SourceFiles {
     }
 
     fn look(&self) -> Versions {
+        self.look_at(self.named.iter().chain([&self.project.dir]).cloned().collect())
+    }
+
+    fn look_at(&self, mut paths: Vec<PathBuf>) -> Versions {
         let static_root = self.static_root();
         let mut versions = Versions::new();
-        let mut paths: Vec<_> = self.named.iter().chain([&self.project.dir]).cloned().collect();
         let mut visited = HashSet::new();
         while let Some(path) = paths.pop() {
             // Folders and files may be deleted meanwhile.
@@ -160,20 +163,27 @@ impl SourceFiles {
         self.named.clear();
         self.file_names.clear();
         let mut read = HashSet::new();
+        let mut added = Vec::new();
         loop {
-            let now = self.look();
+            // A look at all files for each level of imports would take longer than the build.
+            let is_whole = added.is_empty();
+            let now = if is_whole { self.look() } else { self.look_at(std::mem::take(&mut added)) };
             let unread: Vec<_> = now
                 .keys()
                 .filter(|file| self.is_code(file) && read.insert((*file).clone()))
                 .collect();
-            if unread.is_empty() {
+            if unread.is_empty() && is_whole {
                 self.seen = now;
                 return;
             }
             for file in unread {
                 let text = fs::read(file).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
-                self.named.extend(self.named_in(file, &text));
+                for path in self.named_in(file, &text) {
+                    if self.named.insert(path.clone()) {
+                        added.push(path);
+                    }
+                }
                 if file.extension().is_some_and(|ending| ending == "py") {
                     let names = strings(&text).filter_map(|path| path.rsplit('/').next());
                     self.file_names.extend(names.filter(|it| it.contains('.')).map(str::to_owned));
