@@ -86,14 +86,14 @@ impl EditedProject {
         packages: &[(&str, &str)],
     ) -> anyhow::Result<Self> {
         eprintln!("  {name}");
-        let sdk = format!("file:{}", files::source("guest-sdk/typescript").display());
+        let dir = tempfile::tempdir()?;
+        let sdk = format!("file:{}", packed_sdk(dir.path()).await?);
         let mut dependencies = json!({"@stead/sdk": sdk, "typescript": "7.1.2"});
         for &(package, version) in packages {
             dependencies[package] = json!(version);
         }
         let manifest = json!({"name": "app", "type": "module", "dependencies": dependencies});
         let types = json!({"extends": "@stead/sdk/tsconfig.json", "include": ["src"]});
-        let dir = tempfile::tempdir()?;
         fs::write(dir.path().join("package.json"), manifest.to_string())?;
         fs::write(dir.path().join("tsconfig.json"), types.to_string())?;
         fs::create_dir(dir.path().join("src"))?;
@@ -117,6 +117,19 @@ impl EditedProject {
         ensure!(response == text, "after the edit, the handler responds with {response:?}");
         Ok(())
     }
+}
+
+/// Projects have the SDK as an archive. With a link to it, `stead dev` would watch all its files.
+async fn packed_sdk(dir: &Path) -> anyhow::Result<String> {
+    let mut pack = Command::new("npm");
+    pack.args(["pack", "--silent", "--ignore-scripts"]).arg(files::source("guest-sdk/typescript"));
+    let packed = pack.current_dir(dir).output().await?;
+    ensure!(
+        packed.status.success(),
+        "npm pack failed: {}",
+        String::from_utf8_lossy(&packed.stderr)
+    );
+    Ok(String::from_utf8(packed.stdout)?.trim().to_owned())
 }
 
 fn stead(dir: &Path) -> Command {
