@@ -477,6 +477,10 @@ export class ActionContext extends CommandContext {
     this.present_().addEffect_({ call: targetOf(call), synchronous: true });
   }
 
+  override random(): number {
+    return super.random.call(this.present_());
+  }
+
   private addEffect_(effect: Effect): void {
     (this.effects_ ??= []).push(effect);
     announce(effect);
