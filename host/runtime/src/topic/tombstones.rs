@@ -89,7 +89,7 @@ mod tests {
         service S { rpc Put(R) returns (R) { option (stead.subscribe) = {topic: "t"}; }
                     rpc Remove(R) returns (R) { option (stead.subscribe) = {topic: "t", type: "stead.Tombstone"}; } }"#;
 
-    async fn subscribers(journal: &Journal, source: &str) -> Subscribers {
+    async fn subscribers(journal: &Journal, source: &'static str) -> Subscribers {
         let registry =
             Registry::open(stead_wasm::fixtures::engine(), journal.clone()).await.unwrap();
         let module = component(&describe(source, &[("S", "s")]));
