@@ -110,7 +110,7 @@ mod tests {
         Subscribers::of(&registry.live(), "topic:t/S")
     }
 
-    async fn with_stored(source: &str, id: &str) -> (Journal, Subscribers) {
+    async fn with_stored(source: &'static str, id: &str) -> (Journal, Subscribers) {
         let journal =
             Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
         let subscribers = subscribers(&journal, source).await;
@@ -171,7 +171,7 @@ mod tests {
             ("int64", "1", Decoded, "0", Some(""), None),
         ] {
             let (journal, subscribers) =
-                with_stored(&SERVICE.replace("string", id_type), stored).await;
+                with_stored(SERVICE.replace("string", id_type).leak(), stored).await;
             let message = received(reading, key, data);
             let request = subscribers.request(&message).unwrap().unwrap();
             let doubt = KeyDoubts::default().find(&journal, &message, &request).await.unwrap();
