@@ -100,7 +100,8 @@ impl ClientRates {
             }));
         }
         let turns = self.counts.lock().turns_of(&limits[0], address);
-        let turn = turns.acquire_owned().await.expect("the semaphore is never closed");
+        let turn =
+            turns.acquire_owned().await.map_err(|error| Status::internal(error.to_string()))?;
         let mut counts = self.counts.lock();
         let keyed: Vec<_> =
             limits.iter().map(|limit| (limit, counts.keys(limit, None, address))).collect();
