@@ -4,8 +4,17 @@ import { copyOf, fieldsFrom, fieldsIn, freeze, Headers } from "./headers.js";
 import { dictionary, expose, INSPECT, INTERNAL, required } from "./idl.js";
 import { NULL_BODY, REDIRECTS } from "./statuses.js";
 
-/** The state of a Response. It inherits the values that are seldom set. */
-class State implements Message {
+interface State extends Message {
+  type: ResponseType;
+  url: string;
+  redirected: boolean;
+  status: number;
+  statusText: string;
+  fields: Fields;
+}
+
+/** It makes its headers on demand, and inherits the values that are seldom set. */
+class LazyState implements State {
   type!: ResponseType;
   url!: string;
   redirected!: boolean;
@@ -27,7 +36,7 @@ class State implements Message {
     this.fields = fieldsIn(headers);
   }
 }
-Object.assign(State.prototype, { type: "default", url: "", redirected: false, statusText: "", content: null });
+Object.assign(LazyState.prototype, { type: "default", url: "", redirected: false, statusText: "", content: null });
 
 /** A response that its constructor would not make. */
 export let responseWith: (state: Partial<State>) => Response;
@@ -51,7 +60,7 @@ export class Response extends Body {
 
   constructor(body: unknown = null, init: ResponseInit | undefined = undefined) {
     const { headers, status = 200, statusText = "" } = dictionary(init, "the options of a Response");
-    const state = new State(status & 0xffff, fieldsFrom(headers));
+    const state = new LazyState(status & 0xffff, fieldsFrom(headers));
     if (status !== 200 || statusText !== "") {
       state.statusText = `${statusText}`;
       if (state.status < 200 || state.status > 599) throw new RangeError(`the status of a Response must be 200 to 599, not ${status}`);
