@@ -86,7 +86,10 @@ async fn a_reset_takes_and_gives_partitions() {
         let body = json!({"group": "tck-model/tck", "to": "NOW", "partitions": partitions});
         model.host.admin.post("/v1/consumers:reset", &body).await
     };
-    assert_eq!(reset(json!([0])).await.ok(), json!({"shards": [0], "partitions": [0]}));
+    assert_eq!(
+        reset(json!([0])).await.ok(),
+        json!({"shards": [0], "partitions": [0], "droppedEvents": "0"})
+    );
     assert!(reset(json!([7])).await.refused(400, "invalid_argument").contains("shard 7"));
 }
 
