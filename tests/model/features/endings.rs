@@ -160,7 +160,14 @@ fn removed(world: &mut World) -> Vec<String> {
         if is_trimmed && kept.len() > UNTRIMMED_MAX {
             faults.push(format!("{name} is not trimmed, and has {}", brief(&kept)));
         }
-        kept.retain(|mark| entity.written[..life.began].contains(mark));
+        let is_deleted = |mark: &String| entity.written[..life.began].contains(mark);
+        // A purge removes only the beginning, so a state that an operator has stored again behind a later life stays.
+        if entity.was_restored
+            && let Some(later_life) = kept.iter().position(|mark| !is_deleted(mark))
+        {
+            kept.truncate(later_life);
+        }
+        kept.retain(is_deleted);
         if is_purged && !kept.is_empty() {
             faults.push(format!("{name} still has the deleted {}", brief(&kept)));
         }

@@ -90,6 +90,7 @@ impl Entities {
             let progress = WorkflowProgress::read(self.journal(), address, Seq::ZERO, at).await;
             write.workflow = progress.map_err(unreadable)?.row(write.after.plus(1));
         }
+        let leaves_earlier_life = lives.began_at(write.after) < lives.began_at(at);
         self.go_back(&mut write, past, &lives, expiry).await?;
         self.complete(&mut write);
         let seq = held.store(write).await?;
@@ -97,6 +98,13 @@ impl Entities {
             target: OPERATOR, %address, %at, event = %seq,
             "an operator brought an entity back to an earlier state"
         );
+        if leaves_earlier_life {
+            tracing::warn!(
+                target: OPERATOR, %address,
+                "a deleted state was restored and is deleted again; the events since its restore stay until the entity \
+                 is deleted, trimmed or erased"
+            );
+        }
         Ok(seq)
     }
 
