@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use stead_common::testing::PATIENCE;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::client::{Client, Failure};
+use stead_tests::eventually::becomes;
 use stead_tests::host::{Host, Options};
 
 #[tokio::test]
@@ -196,7 +197,9 @@ async fn a_node_whose_essential_task_panics_exits_with_the_reason_and_loses_noth
         host.add("ada", "kettle", 1).await.ok();
         assert_eq!(host.cart("ada").await["kettle"], added);
         let gauge = format!("stead_work_overdue_seconds{{kind=\"{task}\"}}");
-        assert_eq!(host.metrics().await.contains(&gauge), kinds.contains(&task), "{gauge}");
+        // A node serves before it begins to measure.
+        becomes(&gauge, kinds.contains(&task), async || host.metrics().await.contains(&gauge))
+            .await;
         host.signal(libc::SIGUSR2);
         assert_eq!(host.ended(PATIENCE).await.code(), Some(1));
         let reason = format!("the task \"{task}\" panicked: a test asked for it; this is a bug");
