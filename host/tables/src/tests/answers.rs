@@ -278,7 +278,7 @@ async fn a_day_begins_at_its_first_midnight_by_the_rules_that_the_host_has() {
             ("America/Sao_Paulo", "2018-11-04T12:00:00Z", "2018-11-04T03:00:00Z"),
             ("Asia/Calcutta", "2024-01-01T20:00:00Z", "2024-01-01T18:30:00Z"),
             // PostgreSQL takes this name for a fixed offset.
-            ("CET", "2024-07-01T12:00:00Z", "2024-06-30T22:00:00Z"),
+            ("CET", "2024-07-01T12:00:00Z", "2024-06-30T23:00:00Z"),
             ("Etc/GMT+5", "2024-07-01T02:00:00Z", "2024-06-30T05:00:00Z"),
             ("Europe/Berlin", "9999-07-01T12:00:00Z", "9999-06-30T23:00:00Z"),
         ] {
