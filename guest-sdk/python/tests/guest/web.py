@@ -32,7 +32,7 @@ async def lifespan(_):
 app = FastAPI(lifespan=lifespan)
 app.add_middleware(CORSMiddleware, allow_origins=["https://shop.example"], allow_methods=["*"])
 app.mount("/files", StaticFiles(directory=Path(__file__).parent / "probe/data"))
-asgi.serve(app, prefix="/api", deadline_ms=60_000)
+asgi.serve(app, prefix="/api", memory_max_mib=64, deadline_ms=60_000)
 
 
 @app.middleware("http")
