@@ -25,11 +25,16 @@ def press(page, button):
     return navigation.value.status
 
 
-def enter(page, button, name, password):
+def enter(host, page, button, name, password):
     page.goto("/?utm_source=mail")
     page.get_by_label("Name").fill(name)
     page.get_by_label("Password").fill(password)
-    return press(page, button)
+    status = press(page, button)
+    if status == 200:
+        # The host's clock stands still, so a cookie that was signed after a slow hash is from the future.
+        host.advance(30)
+        page.reload()
+    return status
 
 
 def upload(page, content):
@@ -45,7 +50,7 @@ def test_two_members_use_the_site_in_chromium():
         for page in (ada, bob):
             page.set_default_timeout(120_000)
 
-        assert enter(ada, "Sign up", "ada", "analytical") == 200
+        assert enter(host, ada, "Sign up", "ada", "analytical") == 200
         assert ada.url == f"{host.url}/members/ada"
         assert [cookie["httpOnly"] for cookie in ada.context.cookies()] == [True]
         assert upload(ada, ada.screenshot(clip={"x": 0, "y": 0, "width": 40, "height": 30})) == 200
@@ -53,10 +58,10 @@ def test_two_members_use_the_site_in_chromium():
         assert press(ada, "Save") == 200
         assert upload(ada, b"\x89PNG" + bytes(3 << 20)) == 400
 
-        assert enter(bob, "Sign up", "ada", "another one") == 409
-        assert enter(bob, "Log in", "ada", "another one") == 401
+        assert enter(host, bob, "Sign up", "ada", "another one") == 409
+        assert enter(host, bob, "Log in", "ada", "another one") == 401
         assert bob.request.post("/members/ada", form={"about": "Bob was here"}).status == 401
-        assert enter(bob, "Sign up", "bob", "another one") == 200
+        assert enter(host, bob, "Sign up", "bob", "another one") == 200
         assert bob.request.post("/members/ada", form={"about": "Bob was here"}).status == 403
         assert host.fetch("/com.example.profiles.Members/Get", json={"name": "ada"}).status == 404
         bob.goto("/members/ada")
@@ -65,5 +70,5 @@ def test_two_members_use_the_site_in_chromium():
 
         assert press(ada, "Log out") == 200
         assert ada.context.cookies() == []
-        assert enter(ada, "Log in", "ada", "analytical") == 200
+        assert enter(host, ada, "Log in", "ada", "analytical") == 200
         assert ada.get_by_label("About you").input_value() == "<b>Grüße</b>"
