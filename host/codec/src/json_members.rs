@@ -127,7 +127,9 @@ impl KnownJson {
                 self.message(&inner, entry, depth);
             }
             self.text.push('}');
-        } else if let Some(items) = items(text).filter(|_| field.is_list()) {
+        } else if field.is_list()
+            && let Some(items) = items(text)
+        {
             self.text.push('[');
             for item in items {
                 self.comma();

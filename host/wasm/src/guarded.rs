@@ -101,7 +101,8 @@ impl GuardedMemory {
             return Err("the memory is over its limit".into());
         }
         if bytes > self.bytes {
-            let (end, more) = (GUARD_BYTES + self.bytes, bytes - self.bytes);
+            let end = GUARD_BYTES + self.bytes;
+            let more = bytes - self.bytes;
             // SAFETY: the range is within the mapping.
             unsafe { self.region.mapping.allow(end, more) }.map_err(arena::no_room)?;
             self.bytes = bytes;

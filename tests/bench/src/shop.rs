@@ -81,7 +81,7 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
 }
 
 /// Receipts are kept for a day, so a shorter run would never see them deleted and their space used again.
-/// Those of clients are in partitions, which are emptied as a whole and need no such proof.
+/// The receipts of clients are in partitions, which are emptied as a whole and need no such proof.
 async fn keep_receipts_for(time: Duration, database: &mut PgConnection) -> anyhow::Result<()> {
     let less_ms = limits::IDEMPOTENCY_KEPT.saturating_sub(time).as_millis();
     let sql = format!(

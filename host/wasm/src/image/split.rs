@@ -74,7 +74,7 @@ struct MemorySizes {
 }
 
 impl MemorySizes {
-    /// Those of all but one memory, which has this size.
+    /// The sizes of the component's memories, without one that has `bytes`.
     fn beside(bytes: usize, component: &[Section<'_>]) -> Option<Self> {
         let mut sizes = Self::default();
         sizes.add(component, 1)?;
