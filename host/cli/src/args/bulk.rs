@@ -137,6 +137,10 @@ pub struct SpellingArgs {
     /// Take a row as data although it has a label such as `Total`, or the sums of the rows above it.
     #[arg(long, help_heading = AMBIGUOUS)]
     pub allow_totals: bool,
+
+    /// Leave out the lines above the header, although they could be data.
+    #[arg(long, help_heading = AMBIGUOUS)]
+    pub skip_titles: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -95,6 +95,9 @@ pub struct ColumnReader {
     pub shown: [bool; 2],
     /// Whether 1.234 is a fraction if the field can have one, or a program has written it.
     pub prefers_point: bool,
+    pub has_base64: bool,
+    /// Whether a cell for bytes had no encoding, so that the others may be base64 only by chance.
+    has_raw_bytes: bool,
     pub origin: CellOrigin,
     pub spelling: SpellingArgs,
 }
@@ -105,6 +108,8 @@ impl ColumnReader {
             of,
             shown: [false; 2],
             prefers_point: false,
+            has_base64: false,
+            has_raw_bytes: false,
             origin: CellOrigin::Unknown,
             spelling: spelling.clone(),
         }
@@ -117,6 +122,7 @@ impl ColumnReader {
     pub fn survey(&mut self, cell: &str) {
         let cell = cell.trim();
         let fits = match self.of {
+            CellType::Bytes => return self.survey_bytes(cell),
             CellType::Time => self.dates(dates::split(cell).0).map(|it| it.is_some()),
             _ if self.is_number() && !numbers::is_digits(cell) => {
                 self.numbers(cell).map(|it| it.is_some())
@@ -131,6 +137,20 @@ impl ColumnReader {
                 self.shown[0] = true
             }
             _ => {}
+        }
+    }
+
+    fn survey_bytes(&mut self, cell: &str) {
+        let digits = cell.strip_prefix(r"\x").or_else(|| cell.strip_prefix("0x"));
+        if cell.is_empty() || digits.and_then(database::base64_of_hex).is_some() {
+            return;
+        }
+        let signs = cell.trim_end_matches('=').replace('\n', "");
+        let is_sign = |sign: char| sign.is_ascii_alphanumeric() || "+/-_".contains(sign);
+        if signs.len() % 4 != 1 && signs.chars().all(is_sign) {
+            self.has_base64 = true;
+        } else {
+            self.has_raw_bytes = true;
         }
     }
 
@@ -196,6 +216,9 @@ impl ColumnReader {
             (Some(bytes), CellOrigin::Program) => Ok(bytes),
             (Some(_), CellOrigin::Unknown) => Err(CellFault::Invalid(
                 "can be base64 or hexadecimal; pass --exact if it is hexadecimal".into(),
+            )),
+            (None, CellOrigin::Program) if self.has_raw_bytes && !text.is_empty() => Err(CellFault::Invalid(
+                "may be raw bytes, because not all of its column is base64; export the column as base64 or hexadecimal".into(),
             )),
             _ => Ok(text.replace('\n', "")),
         }

@@ -74,6 +74,7 @@ impl Sheet {
         sheet.check_titles(form)?;
         sheet.survey(form)?;
         sheet.lines.warnings.extend(sheet.dialect.warning_of_escapes());
+        sheet.warn_of_base64();
         sheet.settle(form);
         sheet.rewind()?;
         Ok(sheet)
@@ -86,31 +87,43 @@ impl Sheet {
     /// Sorting a sheet can move its header among the rows.
     fn check_titles(&mut self, form: &RequestForm) -> Result<(), Failed> {
         let line = self.header.line;
+        if line == 1 || form.spelling.skip_titles {
+            return Ok(());
+        }
+        let mut suspect = None;
         self.lines.rewind()?;
         while self.lines.number + 1 < line {
             // A title need not follow the rules for quotes.
             let Ok(row) = csv::record(&mut self.lines, self.dialect.syntax) else { continue };
             let Some(row) = row else { break };
-            if !row.is_empty() && (self.is_exact() || self.could_be_data(&row, form)) {
-                let what = format!(
-                    "this could be data, but the header is line {line}; delete it, or move it below the header"
-                );
-                return Err(self.lines.fault(row.line, what));
+            if row.is_empty() {
+                // Sorting puts empty rows last, so a single cell above one is a title.
+                suspect = None;
+            } else if self.is_exact() || self.could_be_data(&row, form) {
+                suspect = suspect.or(Some(row.line));
+                if self.is_exact() || self.width == 1 || filled_cells(&row) > 1 {
+                    break;
+                }
             }
         }
-        if line > 1 {
-            self.lines
-                .warnings
-                .push(format!("line {line} is the header, and the lines above it are left out"));
+        if let Some(suspect) = suspect {
+            let what = format!(
+                "this could be data, but the header is line {line}; move it below the header, or pass --skip-titles to leave it out"
+            );
+            return Err(self.lines.fault(suspect, what));
         }
+        let warning = format!("line {line} is the header, and the lines above it are left out");
+        self.lines.warnings.push(warning);
         Ok(())
     }
 
     fn could_be_data(&self, row: &CsvRecord, form: &RequestForm) -> bool {
-        let cells = row.trimmed();
-        let filled = cells.iter().filter(|cell| !cell.is_empty()).count();
-        let is_request = !matches!(self.message(&row.cells, form), Err(CellFault::Invalid(_)));
-        !header::is_remark(&cells) && (2 * filled > self.width || filled > 1 && is_request)
+        let mut cells = row.cells.clone();
+        if cells.len() < self.width && self.may_end_early(row) {
+            cells.resize(self.width, CsvCell::default());
+        }
+        let is_request = !matches!(self.message(&cells, form), Err(CellFault::Invalid(_)));
+        !header::is_remark(&row.trimmed()) && (is_request || 2 * filled_cells(row) > self.width)
     }
 
     fn rewind(&mut self) -> Result<(), Failed> {
@@ -158,6 +171,9 @@ impl Sheet {
         let mut sums = RunningTotals::new(self.width, self.keys.clone());
         let mut suspect = None;
         let mut footer = None;
+        let mut inner_doubt = None;
+        let mut last_doubt = None;
+        let mut apostrophes = None;
         while let Some(row) = self.row()? {
             self.cells_min = self.cells_min.min(row.cells.len());
             if !row.is_empty() {
@@ -171,6 +187,7 @@ impl Sheet {
                     column.survey(&text);
                 }
             }
+            apostrophes = apostrophes.or_else(|| self.warning_of_apostrophes(&row));
             self.check_is_no_header(&row, &known)?;
             if !may_have_totals || footer.is_some() {
                 continue;
@@ -178,14 +195,51 @@ impl Sheet {
             let cells = row.trimmed();
             match sums.add(&cells) {
                 RowRole::Totals => return Err(self.totals_fault(&row)),
-                RowRole::TotalsIfLast => suspect = Some(self.totals_fault(&row)),
+                RowRole::TotalsIfLast => {
+                    suspect = Some(self.totals_fault(&row));
+                    inner_doubt.get_or_insert_with(|| warning_of_totals(&row));
+                }
                 // A note may follow the totals.
-                RowRole::Data
+                RowRole::Data | RowRole::DoubtfulIfLast
                     if self.width > 1 && cells[1..].iter().all(|cell| cell.is_empty()) => {}
-                RowRole::Data => suspect = None,
+                RowRole::DoubtfulIfLast => {
+                    suspect = None;
+                    last_doubt = Some(warning_of_totals(&row));
+                }
+                RowRole::Data => {
+                    suspect = None;
+                    last_doubt = None;
+                }
             }
         }
+        self.lines.warnings.extend([apostrophes, inner_doubt, last_doubt].into_iter().flatten());
         footer.or(suspect).map_or(Ok(()), Err)
+    }
+
+    /// Only its form says that Stead has written a file, and another program can have the same.
+    fn warning_of_apostrophes(&self, row: &CsvRecord) -> Option<String> {
+        if self.dialect.origin != CellOrigin::Export || self.dialect.has_rejected_lines {
+            return None;
+        }
+        let guarded = row.cells.iter().find(|cell| self.dialect.text(cell) != cell.text)?;
+        Some(format!(
+            "the file looks like an export of `stead sql`, so cells such as {:?} in line {} lose their first apostrophe; if another program wrote it, pass --exact=csv",
+            clip(&guarded.text, 60),
+            row.line
+        ))
+    }
+
+    /// MySQL writes a blob as it is, and `test` is valid base64.
+    fn warn_of_base64(&mut self) {
+        if self.dialect.origin == CellOrigin::Export {
+            return;
+        }
+        for column in self.columns.iter().flatten().filter(|column| column.reader.has_base64) {
+            self.lines.warnings.push(format!(
+                "the column {:?} is decoded as base64; if it has raw bytes, export it as base64 or hexadecimal",
+                column.name
+            ));
+        }
     }
 
     fn settle(&mut self, form: &RequestForm) {
@@ -343,4 +397,16 @@ impl Sheet {
         }
         written.join(self.written_separator)
     }
+}
+
+fn filled_cells(row: &CsvRecord) -> usize {
+    row.cells.iter().filter(|cell| !cell.trimmed().is_empty()).count()
+}
+
+fn warning_of_totals(row: &CsvRecord) -> String {
+    let label = clip(totals::label(&row.trimmed()), 60);
+    format!(
+        "line {}, {label:?}, is sent as data, but may be a row of totals; if it is data, pass --allow-totals",
+        row.line
+    )
 }

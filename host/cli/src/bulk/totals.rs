@@ -22,6 +22,8 @@ pub struct RunningTotals {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum RowRole {
     Data,
+    /// It may have rounded sums, averages or counts, but data can look the same.
+    DoubtfulIfLast,
     TotalsIfLast,
     Totals,
 }
@@ -32,6 +34,16 @@ struct ColumnTotal {
     sums: [f64; 2],
     addends: usize,
     has_gaps: bool,
+}
+
+/// How a cell compares with the sum of those above it, from the weakest hint to the strongest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum SumHint {
+    NoNumber,
+    Smaller,
+    /// The rows may be rounded, or some may be hidden.
+    NearOrLarger,
+    Equal,
 }
 
 #[derive(PartialEq, Eq)]
@@ -50,11 +62,19 @@ impl RunningTotals {
         let mut has_new_gap = false;
         let mut sum_digits = 0;
         let mut addends = 0;
+        let mut strongest = SumHint::NoNumber;
         for (at, column) in self.columns.iter_mut().enumerate() {
             let cell = cells.get(at).copied().unwrap_or_default();
             has_new_gap |= cell.is_empty() && !column.has_gaps && !self.label_shapes.is_empty();
             let above = column.addends;
-            if column.add(cell) && !self.keys.contains(&at) {
+            let hint = column.add(cell);
+            if self.keys.contains(&at) {
+                continue;
+            }
+            if above > 1 {
+                strongest = strongest.max(hint);
+            }
+            if hint == SumHint::Equal {
                 sum_digits += significant_digits(cell);
                 addends = addends.max(above);
             }
@@ -70,12 +90,16 @@ impl RunningTotals {
         let is_named = is_label(label) || keys.any(|key| is_label(key));
         let is_hinted = addends > 0 && has_word(label, DOUBTFUL_LABELS)
             || (addends > 0 || has_new_gap) && has_word(label, LABELS);
-        let stands_out = addends > 1 && (has_new_gap || has_new_shape);
+        let is_odd = has_new_gap || has_new_shape;
+        let stands_out = addends > 1 && is_odd;
         let is_unlikely = addends > 1 && sum_digits > 2;
+        let has_number = strongest > SumHint::NoNumber || addends > 0;
         if is_named || is_hinted || stands_out && is_unlikely {
             RowRole::Totals
         } else if stands_out || is_unlikely || is_row_count(label) {
             RowRole::TotalsIfLast
+        } else if strongest >= SumHint::NearOrLarger || is_odd && has_number {
+            RowRole::DoubtfulIfLast
         } else {
             RowRole::Data
         }
@@ -83,14 +107,12 @@ impl RunningTotals {
 }
 
 impl ColumnTotal {
-    /// Returns whether the cell has the sum of those before it.
-    fn add(&mut self, cell: &str) -> bool {
+    fn add(&mut self, cell: &str) -> SumHint {
         self.has_gaps |= cell.is_empty();
         if cell.is_empty() || cell.starts_with(char::is_alphabetic) {
-            return false;
+            return SumHint::NoNumber;
         }
-        let mut is_sum = false;
-        let mut is_addend = false;
+        let mut hint = SumHint::NoNumber;
         for (sum, mark) in self.sums.iter_mut().zip([DecimalMark::Point, DecimalMark::Comma]) {
             let number: Option<f64> = if numbers::is_digits(cell) {
                 cell.parse().ok()
@@ -98,12 +120,23 @@ impl ColumnTotal {
                 numbers::plain(cell, mark).and_then(|plain| plain.parse().ok())
             };
             let Some(number) = number.filter(|number| number.is_normal()) else { continue };
-            is_sum |= (number - *sum).abs() <= number.abs() * 1e-9;
-            is_addend = true;
+            hint = hint.max(SumHint::of(number, *sum));
             *sum += number;
         }
-        self.addends += usize::from(is_addend);
-        is_sum
+        self.addends += usize::from(hint != SumHint::NoNumber);
+        hint
+    }
+}
+
+impl SumHint {
+    fn of(number: f64, sum: f64) -> Self {
+        if (number - sum).abs() <= number.abs() * 1e-9 {
+            Self::Equal
+        } else if sum.is_normal() && number / sum >= 0.9 {
+            Self::NearOrLarger
+        } else {
+            Self::Smaller
+        }
     }
 }
 

@@ -37,6 +37,11 @@ pub fn values(key: &[u8], fields: &[FieldDescriptor]) -> Result<Vec<String>, Kaf
         let [field] = fields else { return Err(KafkaKeyFault::NoValue) };
         return Ok(vec![binary_value(key, field)?]);
     };
+    // Protobuf puts a line feed and the length before a string, and a length from 32 to 126 is a visible character.
+    if let Some(WireValue::Bytes(inner)) = only_field(key) {
+        let inner = String::from_utf8_lossy(inner).into_owned();
+        return Err(KafkaKeyFault::TwoReadings(text.to_owned(), inner));
+    }
     let payload = framing::connect_payload(text);
     if let Some(mut columns) = json_columns(text).or_else(|| printed_columns(text)) {
         if columns.len() > fields.len() {
@@ -51,6 +56,13 @@ pub fn values(key: &[u8], fields: &[FieldDescriptor]) -> Result<Vec<String>, Kaf
         None => Some(serde_json::from_str(text).unwrap_or_else(|_| text.to_owned())),
     };
     value.and_then(|value| single(&value, fields)).ok_or(KafkaKeyFault::NoValue)
+}
+
+/// Whether the text begins with the length of its rest, as a string does in Avro or protobuf.
+pub fn has_length_prefix(text: &str) -> bool {
+    let key = text.as_bytes();
+    let is_avro = avro_long(key).is_some_and(|(length, rest)| length == rest.len() as i64);
+    is_avro || matches!(only_field(key), Some(WireValue::Bytes(_)))
 }
 
 /// None unless the key is a JSON object whose members are exactly the fields.

@@ -1,6 +1,10 @@
 //! Finds the messages that may reach the wrong entity, but that a subscription may rely on. They get a warning.
 
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use parking_lot::Mutex;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::limits;
 use crate::request::Request;
@@ -20,14 +24,73 @@ const TWO_ENTITIES: &str = "another entity is stored for this message's Kafka ke
     whole key as the id; the message does not reach that entity, so move or remove its data yourself";
 const ROUTED: &str = "the Kafka key names a table, but the entity key does not, so rows of two tables with one id reach \
     one entity; make Debezium's key.field.name a key field, or set key.enforce.uniqueness=false if the ids are unique";
+const UNSEEN_ROW: &str = "this tombstone goes to the entity that its Kafka key names, but an earlier release may have \
+    read its row without comparing the key with the data; if they differed, restore this entity and remove the row's";
+const MIXED_KEYS: &str = "some Kafka keys are binary, and others of the same length are read as text; if all are binary, \
+    the latter reach other entities than they should, so send the keys as text or JSON";
+const PREFIXED_KEY: &str = "the Kafka key is read as text, but begins with its length, as in Avro or protobuf; if it is \
+    binary, that prefix is now a part of the entity's id, so send the keys as text or JSON";
 
 #[derive(Default)]
 pub struct KeyDoubts {
     /// Each costs a read of the store, so a reading compares only its first rows with older ids.
     compared_rows: AtomicUsize,
+    seen: Mutex<SeenKeys>,
+}
+
+/// The Kafka keys of this reading so far.
+#[derive(Default)]
+struct SeenKeys {
+    /// The hashes of recent rows' keys, whose tombstones `StrayKeys` can judge.
+    rows: HashSet<u64>,
+    binary_lengths: HashSet<usize>,
+    text_lengths: HashSet<usize>,
+}
+
+impl SeenKeys {
+    fn doubt_of_form(&mut self, key: &str, form: KeyForm, id: &EntityId) -> Option<&'static str> {
+        if form.is_hexadecimal {
+            let length = key.len() / 2;
+            let is_first = self.binary_lengths.insert(length);
+            return (is_first && self.text_lengths.contains(&length)).then_some(MIXED_KEYS);
+        }
+        if key != id.as_str() {
+            return None;
+        }
+        self.text_lengths.insert(key.len());
+        if self.binary_lengths.contains(&key.len()) {
+            return Some(MIXED_KEYS);
+        }
+        kafka_key::has_length_prefix(key).then_some(PREFIXED_KEY)
+    }
+
+    fn doubt_of_row(&mut self, key: &str, message: &ReceivedMessage) -> Option<&'static str> {
+        let hash = xxh3_64(key.as_bytes());
+        if entity_key::is_tombstone(&message.content) {
+            let is_unseen = message.subject() == Some(key) && !self.rows.contains(&hash);
+            return is_unseen.then_some(UNSEEN_ROW);
+        }
+        if self.rows.len() >= limits::SUBSCRIPTION_STRAY_KEYS_MAX {
+            self.rows.clear();
+        }
+        self.rows.insert(hash);
+        None
+    }
 }
 
 impl KeyDoubts {
+    /// Compares the message's key with those before it. Call it in the order of the topic, before a tombstone changes its reading.
+    pub fn note(&self, message: &ReceivedMessage, request: &Request) -> Option<&'static str> {
+        let key = message.content.header(MESSAGE_KEY)?;
+        let id = request.method.key.as_ref()?.read(&request.payload).ok()?;
+        let mut seen = self.seen.lock();
+        let of_form = seen.doubt_of_form(key, message.keys, &id);
+        if message.keys.reading == KeyReading::Unwrapped {
+            return of_form;
+        }
+        seen.doubt_of_row(key, message).or(of_form)
+    }
+
     pub async fn find(
         &self,
         journal: &Journal,

@@ -203,7 +203,10 @@ impl<'a> MessageLanes<'a> {
                 .map(|id| tombstones::lane(&subscribers, &message, id).to_string()),
             None => message.subject().map(Into::into),
         });
-        let verdict = request.map(|request| self.strays.judge(&subscribers, &message, request));
+        let verdict = request.map(|request| KeyVerdict {
+            doubt: self.doubts.note(&message, request),
+            ..self.strays.judge(&subscribers, &message, request)
+        });
         let bytes = 2 * message.content.size() + request.map_or(0, |it| it.payload.len());
         let Delivery { ticket, at_ms, .. } = delivery;
         QueuedMessage {
@@ -291,7 +294,8 @@ impl<'a> MessageLanes<'a> {
         if let Some(warning) = &verdict.warning {
             self.warn("stray key", &request, warning);
         }
-        if let Some(doubt) = self.doubts.find(journal, message, &request).await.map_err(of_store)? {
+        let found = self.doubts.find(journal, message, &request).await.map_err(of_store)?;
+        if let Some(doubt) = found.or(verdict.doubt) {
             self.warn(doubt, &request, doubt);
         }
         self.handler.call(self.group, message, request).await

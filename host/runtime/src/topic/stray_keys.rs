@@ -27,6 +27,8 @@ pub struct KeyVerdict {
     /// The reason for a dead letter.
     pub refusal: Option<Status>,
     pub warning: Option<String>,
+    /// The warning of `KeyDoubts`, which also depends on the order of the topic.
+    pub doubt: Option<&'static str>,
     /// The keys have changed, and must be stored before the position passes the message.
     pub needs_store: bool,
 }

@@ -181,6 +181,28 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn unseen_rows_and_texts_that_may_be_binary_have_a_warning() {
+        use KeyReading::{Decoded, Unwrapped};
+        let (_, subscribers) = with_stored(SERVICE, "a").await;
+        let doubts = KeyDoubts::default();
+        for (reading, key, data, wanted) in [
+            (Unwrapped, "a", None, None),
+            (Decoded, "a", None, Some("an earlier release may have")),
+            (Decoded, "a", Some("{}"), None),
+            (Decoded, "a", None, None),
+            (Unwrapped, "1234", Some("{}"), None),
+            (Unwrapped, "123\0", Some("{}"), Some("same length")),
+            (Unwrapped, "1235", Some("{}"), Some("same length")),
+            (Unwrapped, "H6f9619ff-8b86-d011-b42d-00c04fc964ff", None, Some("Avro")),
+        ] {
+            let message = received(reading, key, data);
+            let doubt = doubts.note(&message, &subscribers.request(&message).unwrap().unwrap());
+            assert_eq!(doubt.is_some(), wanted.is_some(), "{reading:?} {key}: {doubt:?}");
+            assert!(doubt.unwrap_or_default().contains(wanted.unwrap_or_default()), "{doubt:?}");
+        }
+    }
+
+    #[tokio::test]
     async fn a_tombstone_keeps_its_older_id_only_if_that_entity_is_stored() {
         let (journal, subscribers) = with_stored(SERVICE, "\"a\"").await;
         for (key, unwrapped, misses) in

@@ -189,3 +189,42 @@ fn a_named_null_keeps_the_backslashes_in_a_file_with_commas() {
             .has(&[json!({"id": "a", "name": "x\\by"}), json!({"id": "b", "name": "\\N"})]);
     }
 }
+
+#[test]
+fn a_line_above_the_header_that_would_be_a_request_needs_an_option() {
+    for above in ["a,,,", "a,A"] {
+        let file = format!("{above}\nid,name,price,count\nz,,,\n");
+        items(&file, &[]).is_refused("--skip-titles");
+        items(&file, &["--skip-titles"]).has(&[json!({"id": "z"})]);
+    }
+    for title in ["Stock", ",Stock", "Stock,\n,"] {
+        items(&format!("{title}\nid,name\nz,\n"), &[]).has(&[json!({"id": "z"})]);
+    }
+}
+
+#[test]
+fn a_column_with_a_raw_blob_is_not_decoded() {
+    items("id\tdata\na\ttest\nb\thello world\n", &["--exact=text"]).rejects("raw bytes");
+    items("id\tdata\na\tAP8Q\\nAA==\n", &["--exact=text"])
+        .has(&[json!({"id": "a", "data": "AP8QAA=="})]);
+}
+
+#[test]
+fn a_reading_that_the_file_cannot_prove_gets_a_warning() {
+    let export = "\u{feff}\"id\",\"data\"\r\n\"'=1\",\r\n";
+    for (file, words) in [
+        ("id,data\na,test\n", "decoded as base64"),
+        (export, "--exact=csv"),
+        ("id,price\nA,3.3\nB,3.3\nJumla,6.7\nPrinted today\n", "line 4, \"Jumla\""),
+        ("id,name,price\nA,x,2\nB,y,4\nWastani,,3\n", "line 4, \"Wastani\""),
+        ("id,name,price\nA,x,2\nB,y,4\nJumla,,6\nC,z,1\n", "line 4, \"Jumla\""),
+    ] {
+        let warnings = items(file, &[]).warnings;
+        assert!(warnings.iter().any(|warning| warning.contains(words)), "{file}: {warnings:?}");
+    }
+    items(export, &["--exact=csv"]).has(&[json!({"id": "'=1"})]);
+    let plain_export = export.replace("'=1\",", "a\",\"test\"");
+    for file in ["id,data\na,\\x00\n", "id,price\nA,3\nB,9\nC,4\n", &plain_export] {
+        assert!(items(file, &[]).warnings.is_empty(), "{file}");
+    }
+}
