@@ -5,6 +5,7 @@
 mod inflate;
 mod request;
 pub mod streamed;
+pub mod upload;
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use crate::bindings::stead::function::http as wit;
 use crate::bindings::stead::function::types;
 use crate::contract::Rejection;
 use crate::fetch::inflate::InflateError;
+use crate::fetch::upload::{UploadFailure, UploadReader};
 use crate::granted::Granted;
 use crate::http::{Bounds, Io, send};
 use crate::limits;
@@ -61,19 +63,27 @@ impl Server {
 async fn begin(
     granted: Granted,
     request: wit::Request,
+    upload: Option<UploadReader>,
     bounds: Bounds,
 ) -> Result<Begun, Rejection> {
     let timeout = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
     let mut reservation = Reservation::new(granted.outside.bodies.clone());
     reservation.add(request.body.len()).map_err(|_| no_room())?;
-    let mut request = request::outgoing(request).map_err(invalid)?;
+    let mut request = request::outgoing(request, upload.is_some()).map_err(invalid)?;
     let wants_inflated = inflate::take_wish(request.headers_mut());
     let server = Server {
         origin: Origin::of(request.uri()).map(|origin| origin.to_string()).unwrap_or_default(),
         timeout: timeout.map(|timeout| (timeout, clock::now() + timeout)),
     };
     let sent = async {
-        send(granted, request, bounds).await.map_err(|error| explained(error, &server.origin))
+        let explain = |error| explained(error, &server.origin);
+        match upload {
+            None => send(granted, request, bounds).await.map_err(explain),
+            Some(upload) => upload.send(granted, request).await.map_err(|failure| match failure {
+                UploadFailure::Body(reason) => invalid(reason),
+                UploadFailure::Exchange(error) => explain(error),
+            }),
+        }
     };
     let (response, io) = server.in_time(sent).await?;
     let (head, body) = response.into_parts();
@@ -96,7 +106,7 @@ pub async fn whole(
     bounds: Bounds,
 ) -> Result<wit::Response, Rejection> {
     let Begun { mut head, body, io, server, wants_inflated, mut reservation } =
-        begin(granted, request, bounds).await?;
+        begin(granted, request, None, bounds).await?;
     let reading = connected(io, read(body, &server.origin, &mut reservation));
     let mut body = server.in_time(reading).await?;
     if wants_inflated {
@@ -163,6 +173,13 @@ fn explained(error: Error, origin: &str) -> Rejection {
         Error::HttpResponseBodySize(_) => {
             (Code::ResourceExhausted, format!("the answer of {origin} has more than {max} bytes"))
         }
+        Error::HttpRequestBodySize(_) => (
+            Code::Unavailable,
+            format!(
+                "{origin} has responded, but has not got all of the request: its body has stalled, or \
+                 differs from its content-length"
+            ),
+        ),
         Error::ConnectionTimeout | Error::ConnectionReadTimeout | Error::HttpResponseTimeout => {
             (Code::DeadlineExceeded, format!("{origin} did not answer in time: {error}"))
         }

@@ -115,6 +115,10 @@ impl Granted {
         settings.chain(grants.secrets.iter().filter_map(secret)).collect()
     }
 
+    pub fn secret_names(&self) -> Vec<String> {
+        Vec::from_iter(self.grants.load().secrets.iter().cloned())
+    }
+
     /// The value of a secret, or a sentence for the operator.
     pub fn secret(&self, name: &str) -> Result<String, String> {
         let grants = self.grants.load();

@@ -76,6 +76,7 @@ pub struct Bounds {
     pub connect: Duration,
     pub head: Duration,
     pub pause: Duration,
+    pub request_bytes: usize,
     pub response_bytes: usize,
 }
 
@@ -85,6 +86,7 @@ impl Bounds {
         connect: limits::HTTP_TIMEOUT_MAX,
         head: limits::HTTP_TIMEOUT_MAX,
         pause: limits::HTTP_TIMEOUT_MAX,
+        request_bytes: limits::HTTP_BODY_BYTES_MAX,
         response_bytes: limits::HTTP_BODY_BYTES_MAX,
     };
     /// Actions that send many requests at once would soon use up those of their module.
@@ -95,6 +97,9 @@ impl Bounds {
         response_bytes: usize::MAX,
         ..Self::WHOLE_TASK
     };
+    /// An upload limits the wait for the head itself, because that begins again with each piece.
+    pub const UPLOAD: Self =
+        Self { head: Duration::MAX, request_bytes: usize::MAX, ..Self::STREAMED };
 
     fn of(options: RequestOptions) -> Self {
         Self {
@@ -152,7 +157,7 @@ async fn exchange(
     request: http::Request<WasiBody>,
     bounds: Bounds,
 ) -> Result<(http::Response<WasiBody>, OutgoingConnection), Error> {
-    let request = bodies::of_request(request).await;
+    let request = bodies::of_request(request, bounds.request_bytes).await;
     let connected = outgoing.connect(request.uri(), HttpVersion::Http1, bounds.connect);
     let mut connection = connected.await.map_err(for_guest)?;
     let sent = tokio::time::timeout(bounds.head, connection.send(request));

@@ -14,12 +14,13 @@ const ONLY_ACTIONS: Interrupt = Interrupt::Forbidden(
 );
 
 pub fn add_to_linker(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
-    linker.instance(INTERFACE)?.func_wrap("get", |store, (name,): (String,)| {
-        match &store.data().granted {
-            Some(granted) => {
-                Ok((granted.secret(&name).inspect_err(|it| granted.notes.sentence(it)),))
-            }
-            None => Err(wasmtime::Error::new(ONLY_ACTIONS)),
-        }
+    let mut secrets = linker.instance(INTERFACE)?;
+    secrets.func_wrap("names", |store, (): ()| match &store.data().granted {
+        Some(granted) => Ok((granted.secret_names(),)),
+        None => Err(wasmtime::Error::new(ONLY_ACTIONS)),
+    })?;
+    secrets.func_wrap("get", |store, (name,): (String,)| match &store.data().granted {
+        Some(granted) => Ok((granted.secret(&name).inspect_err(|it| granted.notes.sentence(it)),)),
+        None => Err(wasmtime::Error::new(ONLY_ACTIONS)),
     })
 }

@@ -12,11 +12,17 @@ use crate::limits;
 use stead_common::text;
 
 /// The error is a sentence.
-pub(super) fn outgoing(request: wit::Request) -> Result<http::Request<WasiBody>, String> {
+pub(super) fn outgoing(
+    request: wit::Request,
+    is_upload: bool,
+) -> Result<http::Request<WasiBody>, String> {
     let wit::Request { method, url, headers, body, timeout_ms: _ } = request;
     let (uri, method) = (uri_of(&url)?, method_of(&method)?);
     if body.len() > limits::HTTP_BODY_BYTES_MAX {
-        return Err(format!("the request has more than {} bytes", limits::HTTP_BODY_BYTES_MAX));
+        return Err(format!(
+            "the request has more than {} bytes; stream its body",
+            limits::HTTP_BODY_BYTES_MAX
+        ));
     }
     let mut fields = HeaderMap::new();
     let mut bytes = 0;
@@ -28,7 +34,7 @@ pub(super) fn outgoing(request: wit::Request) -> Result<http::Request<WasiBody>,
         if bytes > limits::HTTP_FIELDS_BYTES_MAX {
             return Err(too_large());
         }
-        if name == CONTENT_LENGTH && value != body.len().to_string() {
+        if name == CONTENT_LENGTH && !is_upload && value != body.len().to_string() {
             return Err("the header content-length belongs to the host; leave it out".into());
         }
         if name == USER_AGENT || name == CONTENT_LENGTH {
@@ -106,7 +112,8 @@ mod tests {
     #[test]
     fn a_request_is_sent_as_it_was_meant() {
         let headers = [("accept", "a"), ("accept", "caf\u{e9}"), ("user-agent", "mine")];
-        let sent = outgoing(request("https://api.test:8443/a?b=c#d", &headers)).expect("valid");
+        let sent =
+            outgoing(request("https://api.test:8443/a?b=c#d", &headers), false).expect("valid");
         assert_eq!((sent.method(), sent.uri().path()), (&Method::GET, "/a"));
         assert_eq!(sent.uri().query(), Some("b=c"));
         assert_eq!(sent.headers()[USER_AGENT], "mine");
@@ -149,7 +156,7 @@ mod tests {
             ("https://api.test", vec![("x", "\u{20ac}")], "no header can have"),
             ("https://api.test", vec![("x", &*large)], "more than 65536 bytes"),
         ] {
-            let refused = outgoing(request(url, &headers)).expect_err("refused");
+            let refused = outgoing(request(url, &headers), false).expect_err("refused");
             assert!(refused.contains(fault) && !refused.contains("secret"), "{url}: {refused}");
         }
     }

@@ -15,6 +15,7 @@ use wasmtime_wasi_http::WasiBody;
 use crate::bindings::stead::function::http as wit;
 use crate::contract::Rejection;
 use crate::fetch::inflate::Inflater;
+use crate::fetch::upload::UploadReader;
 use crate::fetch::{Begun, Server, begin, connected, entries, explained, rejection};
 use crate::granted::Granted;
 use crate::http::Bounds;
@@ -117,12 +118,13 @@ impl Drop for OpenBody {
 pub async fn open(
     granted: Granted,
     request: wit::Request,
+    upload: Option<UploadReader>,
     place: RequestPlace,
 ) -> Result<(wit::Response, OpenBody), Rejection> {
     let requests = place.requests.clone();
     let held = requests.room.hold(0)?;
     let Begun { mut head, body, io, server, wants_inflated, reservation } =
-        begin(granted, request, Bounds::STREAMED).await?;
+        begin(granted, request, upload, Bounds::STREAMED).await?;
     let inflater = wants_inflated.then(|| Inflater::of(&mut head)).flatten();
     let headers = entries(&head.headers)?;
     let (sender, pieces) = mpsc::unbounded_channel();

@@ -12,7 +12,10 @@ use wasmtime_wasi_http::{Error, WasiBody};
 use crate::limits;
 use stead_outgoing::{OutgoingBody, OutgoingBodyError};
 
-pub(super) async fn of_request(request: Request<WasiBody>) -> Request<OutgoingBody> {
+pub(super) async fn of_request(
+    request: Request<WasiBody>,
+    bytes_max: usize,
+) -> Request<OutgoingBody> {
     let (head, mut body) = request.into_parts();
     let is_chunked = body.size_hint().exact().is_none()
         && !head.headers.contains_key(CONTENT_LENGTH)
@@ -28,7 +31,7 @@ pub(super) async fn of_request(request: Request<WasiBody>) -> Request<OutgoingBo
             Err(_) => body,
         };
     }
-    let body = bounded(body, limits::HTTP_BODY_BYTES_MAX, Error::HttpRequestBodySize);
+    let body = bounded(body, bytes_max, Error::HttpRequestBodySize);
     Request::from_parts(
         head,
         body.map_err(|error| OutgoingBodyError(Box::new(error))).boxed_unsync(),

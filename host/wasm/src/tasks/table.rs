@@ -22,6 +22,7 @@ use crate::call_notes::CallNotes;
 use crate::contract::{CallerGone, HostCalls, Rejection, TaskGauges};
 use crate::fetch::rejection;
 use crate::fetch::streamed::{OpenBody, OpenRequests};
+use crate::fetch::upload::UploadWriter;
 use crate::granted::Granted;
 use crate::limits;
 use crate::tasks::room::{Held, TaskRoom};
@@ -82,6 +83,8 @@ pub struct Tasks {
     /// Bounds the calls that run.
     pub calls: Arc<Semaphore>,
     pub requests: Arc<OpenRequests>,
+    /// The bodies of requests that the guest may still write to.
+    pub uploads: BTreeMap<TaskNumber, UploadWriter>,
 }
 
 struct StartedTask {
@@ -120,6 +123,7 @@ impl Tasks {
             notes: granted.notes.clone(),
             calls: Arc::new(Semaphore::new(limits::ACTION_TASKS_AT_ONCE_MAX)),
             requests: Arc::new(OpenRequests::new(room.clone(), gauges.open_bodies.clone())),
+            uploads: BTreeMap::new(),
             room,
             gauges,
         }
@@ -244,9 +248,11 @@ impl Tasks {
 
     pub fn close(&mut self, body: TaskNumber) {
         self.bodies.remove(&body);
+        self.uploads.remove(&body);
     }
 
     pub fn cancel(&mut self, task: TaskNumber) {
+        self.uploads.remove(&task);
         match self.started.remove(&task).map(|started| started.work) {
             Some(Work::Running(running, purpose)) => self.abort(&running, purpose),
             Some(Work::LoneCall(purpose)) => self.abort_lone_call(purpose),
@@ -305,6 +311,8 @@ impl Tasks {
                 Ok((task, ended)) if self.started.contains_key(&task) => {
                     if let Some(body) = ended.body {
                         self.bodies.insert(task, body);
+                    } else {
+                        self.uploads.remove(&task);
                     }
                     return Poll::Ready(ended.finished.map(|finished| (task, finished)));
                 }
