@@ -312,6 +312,7 @@ impl Request {
             now_ms,
             seed,
             trace: self.trace.clone(),
+            connections: None,
         }
     }
 

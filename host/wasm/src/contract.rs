@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
+use crate::connection_calls::{ConnectionCalls, ConnectionView};
 use crate::limits::{TOGETHER_CALL_BYTES_MAX, TOGETHER_CALLS_MAX};
 use crate::tasks::announced::AnnouncedEffect;
 use stead_common::telemetry::Gauge;
@@ -64,6 +65,8 @@ pub struct Command {
     pub seed: u64,
     /// The place of the HTTP requests that an action sends.
     pub trace: Trace,
+    /// Only for an entity whose service has connections.
+    pub connections: Option<Arc<ConnectionView>>,
 }
 
 /// The result of a command that an entity accepted.
@@ -76,6 +79,7 @@ pub struct Outcome {
     pub timers: Vec<TimerChange>,
     /// Only an atomic command has this.
     pub together: Option<Box<Together>>,
+    pub connection_calls: Option<Box<ConnectionCalls>>,
 }
 
 /// The calls that take effect with a command or not at all.

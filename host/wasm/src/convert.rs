@@ -103,6 +103,7 @@ pub fn outcome(answer: entity::Outcome) -> Result<Outcome, Failure> {
         state_change: state_change(answer.state_change)?,
         timers: answer.timers.into_iter().map(timer_change).collect::<Result<_, _>>()?,
         together: None,
+        connection_calls: None,
     })
 }
 

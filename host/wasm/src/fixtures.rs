@@ -152,5 +152,6 @@ pub fn command(payload: &'static [u8]) -> Command {
         now_ms: 1_700_000_000_123,
         seed: 7,
         trace: Default::default(),
+        connections: None,
     }
 }

@@ -208,18 +208,23 @@ impl Instance {
         let metadata = convert::lower_metadata(command);
         let lowered = convert::lower_command(command, &metadata);
         let mut together = None;
+        let mut connection_calls = None;
         let answer = self.call(limits::ANSWER_BYTES_MAX, |guest, resource, store| {
             store.data_mut().begin_command(command.now_ms, command.seed);
             store.data_mut().handles_entity_command = true;
+            store.data_mut().connections.clone_from(&command.connections);
             let answer = guest.call_handle(&mut *store, resource, lowered);
             let data = store.data_mut();
             data.handles_entity_command = false;
             together = data.together.take();
+            data.connections = None;
+            connection_calls = data.connection_calls.take();
             answer
         })?;
         self.has_handled = true;
         let handled = match answer {
-            Ok(outcome) => convert::outcome(outcome).map(|it| Ok(Outcome { together, ..it })),
+            Ok(outcome) => convert::outcome(outcome)
+                .map(|outcome| Ok(Outcome { together, connection_calls, ..outcome })),
             Err(rejection) => convert::rejection(rejection).map(Err),
         };
         if let Ok(Ok(outcome)) = &handled

@@ -16,6 +16,8 @@ pub mod child;
 mod comments;
 pub mod compile;
 pub mod component;
+pub mod connection_calls;
+mod connections;
 pub mod contract;
 mod convert;
 mod data;

@@ -145,6 +145,13 @@ pub const TIMER_NAME_BYTES_MAX: usize = 256;
 pub const TIMER_EVERY_MS_MIN: u64 = 100;
 /// All parts of the answer to one command.
 pub const ANSWER_BYTES_MAX: usize = REPLY_BYTES_MAX + EVENTS_BYTES_PER_COMMAND_MAX + MIB;
+/// The calls that one command makes for connections, and the bytes that it sends and attaches. A broadcast counts once.
+pub const CONNECTION_CALLS_MAX: usize = 10_000;
+pub const CONNECTION_CALL_BYTES_MAX: usize = 4 * MIB;
+/// What an entity attaches to one connection.
+pub const ATTACHMENT_BYTES_MAX: usize = 2 * KIB;
+/// The reason with which an entity closes a connection is clipped to this.
+pub const CLOSE_REASON_BYTES_MAX: usize = 4 * KIB;
 
 // The data of replicated entities.
 /// Keys or elements that a function reads at once.

@@ -15,7 +15,7 @@ use wasmtime_wasi::{WasiView, p2};
 use wasmtime_wasi_http::p2 as http;
 
 use crate::store::StoreData;
-use crate::{atomic, calls, data, output, requests, response, secrets, tasks, wasi};
+use crate::{atomic, calls, connections, data, output, requests, response, secrets, tasks, wasi};
 
 pub struct Linkers {
     pub synchronous: Linker<StoreData>,
@@ -30,6 +30,7 @@ impl Linkers {
         wasi::shadow(&mut closed, StoreData::wasi)?;
         output::add_to_linker(&mut closed)?;
         atomic::add_to_linker(&mut closed)?;
+        connections::add_to_linker(&mut closed)?;
         data::add_to_linker(&mut closed)?;
         response::add_to_linker(&mut closed)?;
         secrets::add_to_linker(&mut closed)?;

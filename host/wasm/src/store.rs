@@ -9,6 +9,7 @@ use wasmtime_wasi::{WasiCtxView, WasiView};
 use wasmtime_wasi_http::{WasiHttpCtxView, WasiHttpView};
 
 use crate::arena::NO_ROOM;
+use crate::connection_calls::{ConnectionCalls, ConnectionView};
 use crate::contract::{AnswerMetadata, HostCalls, InstanceLimits, Together};
 use crate::deadline::CallClock;
 use crate::failure::{Failure, Interrupt};
@@ -50,6 +51,9 @@ pub struct StoreData {
     pub handles_entity_command: bool,
     /// The calls that the running command of an entity has named.
     pub together: Option<Box<Together>>,
+    /// The connections that this command has found, and what it has asked of them.
+    pub connections: Option<Arc<ConnectionView>>,
+    pub connection_calls: Option<Box<ConnectionCalls>>,
     /// Headers and trailers that the running call has added to its answer.
     pub answer_metadata: Option<Box<AnswerMetadata>>,
     /// What the running call has printed, unless the component imports WASI, which has a place of its
@@ -77,6 +81,8 @@ pub fn new(
         edit: None,
         handles_entity_command: false,
         together: None,
+        connections: None,
+        connection_calls: None,
         answer_metadata: None,
         output: None,
     };

@@ -24,6 +24,7 @@ const VIEW: &str = "stead:function/view@";
 const TYPES: &str = "stead:function/types@";
 const ATOMIC: &str = "stead:function/atomic@";
 const CALLS: &str = "stead:function/calls@";
+const CONNECTIONS: &str = "stead:function/connections@";
 const DATA: &str = "stead:function/data@";
 const HTTP: &str = "stead:function/http@";
 const OUTPUT: &str = "stead:function/output@";
@@ -31,6 +32,7 @@ const REQUESTS: &str = "stead:function/requests@";
 const RESPONSE: &str = "stead:function/response@";
 const SECRETS: &str = "stead:function/secrets@";
 const TASKS: &str = "stead:function/tasks@";
+const UPLOADS: &str = "stead:function/uploads@";
 /// The custom section with the names of interfaces that the component imports and never calls.
 pub const UNUSED: &str = "stead:unused";
 /// The same for interfaces that it may never call.
@@ -363,12 +365,14 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
             info.imports_response = is_used;
         } else if is(import, HTTP) {
             info.imports_http |= is_used;
-        } else if is(import, REQUESTS) {
+        } else if is(import, REQUESTS) || is(import, UPLOADS) {
             let has_no_http = names.unused.split_whitespace().any(|unused| is(unused, HTTP));
             info.imports_http |= is_used && !has_no_http;
         } else if is(import, SECRETS) {
             info.imports_secrets = is_used;
-        } else if ![TYPES, OUTPUT, DATA, ATOMIC].into_iter().any(|interface| is(import, interface))
+        } else if ![TYPES, OUTPUT, DATA, ATOMIC, CONNECTIONS]
+            .into_iter()
+            .any(|interface| is(import, interface))
         {
             return Err(ModuleError::ImportNotGranted { import: text::printable(import, 256) });
         }

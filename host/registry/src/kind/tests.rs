@@ -14,6 +14,7 @@ fn outcome() -> Outcome {
         state_change: StateChange::None,
         timers: Vec::new(),
         together: None,
+        connection_calls: None,
     }
 }
 

@@ -98,6 +98,7 @@ impl Turn<'_> {
             now_ms: self.now_ms,
             seed: self.ids.random(),
             trace: Trace::default(),
+            connections: None,
         }
     }
 

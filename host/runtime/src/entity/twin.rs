@@ -435,6 +435,7 @@ fn ask_for_picture(
         now_ms: 0,
         seed: 0,
         trace: Trace::default(),
+        connections: None,
     };
     Ok(match instance.handle(&command)? {
         Ok(Outcome { answer: Answer::Reply(picture), .. }) => Some(picture),

@@ -21,6 +21,7 @@ pub fn replayed_markers(instance: &mut Instance) -> Result<Markers, Failure> {
         // Older Python modules seed their generator with the first command.
         seed: std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), now_ms),
         trace: Trace::default(),
+        connections: None,
     };
     match instance
         .handle(&command)?

@@ -15,6 +15,7 @@ fn outcome(answer: Answer, timers: Vec<TimerChange>) -> Outcome {
         answer,
         timers,
         together: None,
+        connection_calls: None,
         effects: Vec::new(),
         events: Vec::new(),
         state_change: StateChange::None,
