@@ -5,6 +5,7 @@
 mod config_file;
 mod forced;
 mod host;
+mod installed;
 pub mod lines;
 mod reset;
 mod settings;
@@ -151,7 +152,7 @@ impl DevSession<'_> {
         loop {
             // Before the attempt, so that a secret that is set meanwhile is not missed.
             let lacked_secrets = self.has_secrets().await == Some(false);
-            let updated = self.update(&mut standby, source.code_stamp()).await;
+            let updated = self.update(&mut standby, &mut source).await;
             if let Err(failed) = &updated {
                 self.out.fail(failed);
                 self.out.say(match self.live {
@@ -192,18 +193,19 @@ impl DevSession<'_> {
     async fn update(
         &mut self,
         standby: &mut Option<StandbyBuilder>,
-        stamp: String,
+        source: &mut SourceFiles,
     ) -> Result<(), Failed> {
         let (out, name) = (self.out, self.project.name());
         let grants = staged(self.project, self.args)?;
         let mut allow = deploy::allowed(&self.args.allow, &self.args.secret);
         allow.extend(grants.texts().chain(deploy::topics(&self.args.topic)));
         let progress = &|step: &str| out.say(step);
-        Packages { project: self.project, messages: ToolMessages::Shown, progress }
-            .install()
-            .await?;
+        let packages = Packages { project: self.project, messages: ToolMessages::Shown, progress };
+        let installed = packages.install().await;
+        source.note_packages();
+        installed?;
         let begin = clock::now();
-        let file = self.build(standby, stamp).await?;
+        let file = self.build(standby, source.code_stamp()).await?;
         let mut admin = AdminConnection::connect(&self.admin).await?;
         out.say(&format!("deploying {name}"));
         let module = deploy::upload(&mut admin, &file, &ProgressBar::hidden()).await?;

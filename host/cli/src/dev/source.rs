@@ -1,8 +1,8 @@
 //! Notices when a file changes that the build of a project reads.
 //!
 //! These are its code, its .proto files, its settings, its static files, and what the code names in quotes: data files, and
-//! code outside the project. Logs, notes and installed packages are not among them. It looks at the files again and
-//! again, which works on every disk and costs little.
+//! code outside the project. Logs and notes are not among them, and for packages it has only the records of their
+//! installation. It looks at the files again and again, which works on every disk and costs little.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
@@ -10,6 +10,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use crate::dev::installed;
 use crate::project::{Language, Project};
 use crate::project_file::{PROJECT_FILE, ProjectFile};
 use crate::{limits, static_files};
@@ -31,6 +32,7 @@ pub struct SourceFiles {
     /// As the project's file names it.
     static_folder: Option<PathBuf>,
     seen_static: Versions,
+    seen_packages: Versions,
 }
 
 /// When each file was written, and its size.
@@ -38,11 +40,31 @@ type Versions = BTreeMap<PathBuf, (Option<SystemTime>, u64)>;
 
 impl SourceFiles {
     pub fn of(project: &Project) -> Self {
-        let (named, file_names, seen, static_folder, seen_static) = Default::default();
-        let mut source =
-            Self { project: project.clone(), named, file_names, seen, static_folder, seen_static };
+        let mut source = Self {
+            project: project.clone(),
+            named: BTreeSet::new(),
+            file_names: HashSet::new(),
+            seen: Versions::new(),
+            static_folder: None,
+            seen_static: Versions::new(),
+            seen_packages: Versions::new(),
+        };
         source.follow_names();
+        source.note_packages();
         source
+    }
+
+    /// Takes the installed packages as they are now, and returns a file that shows their change.
+    pub fn note_packages(&mut self) -> Option<PathBuf> {
+        let mut now = Versions::new();
+        for path in installed::records(&self.project) {
+            if let Ok(metadata) = fs::metadata(&path) {
+                now.insert(path, (metadata.modified().ok(), metadata.len()));
+            }
+        }
+        let changed = difference(&self.seen_packages, &now);
+        self.seen_packages = now;
+        changed
     }
 
     /// Differs once a file has changed.
@@ -52,7 +74,7 @@ impl SourceFiles {
 
     /// Differs once [`changed`](Self::changed) has found a change of more than static files.
     pub fn code_stamp(&self) -> String {
-        format!("{:?}", self.seen)
+        format!("{:?}", (&self.seen, &self.seen_packages))
     }
 
     /// Returns a file that was written, created or deleted since the last call, once nothing else changes.
@@ -62,6 +84,7 @@ impl SourceFiles {
             let (now, now_static) = (self.look(), self.look_at_static());
             match difference(&self.seen, &now)
                 .or_else(|| difference(&self.seen_static, &now_static))
+                .or_else(|| self.note_packages())
             {
                 Some(path) => found = Some(path),
                 None => {
@@ -197,10 +220,11 @@ impl SourceFiles {
         let folder = file.parent().unwrap_or(file);
         let (mut places, mut compiled) = (Vec::new(), Vec::new());
         for name in strings(text) {
-            let plain = name.trim_end_matches("?module");
-            if plain.ends_with(".wasm") && (name.starts_with("./") || name.starts_with("../")) {
+            let name = name.trim_end_matches("?module").trim_end_matches("?raw");
+            let is_relative = name.starts_with("./") || name.starts_with("../");
+            if name.ends_with(".wasm") && is_relative {
                 // A compiler writes it to its own folder, and may not have done so yet.
-                compiled.push(folder.join(plain));
+                compiled.push(folder.join(name));
             } else if file.ends_with(manifest) {
                 // A workspace links its members into node_modules.
                 let linked = folder.ancestors().map(|dir| dir.join("node_modules").join(name));
@@ -211,7 +235,13 @@ impl SourceFiles {
                 let path = folder.join(name);
                 let imported = name.starts_with('.').then(|| path.with_extension("ts"));
                 let files = [path, self.project.dir.join(name)].into_iter().chain(imported);
+                let before = places.len();
                 places.extend(files.filter(|file| file.is_file()));
+                // A framework's build deletes its output before it writes it again.
+                let is_missing = places.len() == before && !folder.join(name).exists();
+                if is_relative && is_missing && Path::new(name).extension().is_some() {
+                    compiled.push(folder.join(name));
+                }
             }
         }
         let is_written_by_tools = |path: &PathBuf| {
@@ -333,6 +363,30 @@ mod tests {
             let changed =
                 tokio::time::timeout(limits::SOURCE_LOOKED_AT_EVERY * 5, source.changed());
             assert!(changed.await.expect(path).ends_with(path));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn installed_packages_and_imported_files_change_the_code() {
+        for (language, path) in [
+            (Language::TypeScript, "node_modules/.package-lock.json"),
+            (Language::TypeScript, "../pnpm-lock.yaml"),
+            (Language::TypeScript, "build/server/index.js"),
+            (Language::TypeScript, "notes.md"),
+            (Language::Python, ".venv/lib/python3.13/site-packages/six-1.dist-info/RECORD"),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let app = dir.path().canonicalize().unwrap().join("app");
+            let code = br#"import "./build/server/index.js"; import "./notes.md?raw""#;
+            write(&app.join("index.ts"), code).unwrap();
+            let mut source = SourceFiles::of(&Project { dir: app.clone(), language });
+            for text in ["1", "22"] {
+                let before = source.code_stamp();
+                write(&app.join(path), text.as_bytes()).unwrap();
+                let quiet = limits::SOURCE_LOOKED_AT_EVERY * 5;
+                tokio::time::timeout(quiet, source.changed()).await.expect(path);
+                assert_ne!(source.code_stamp(), before, "{path}");
+            }
         }
     }
 
