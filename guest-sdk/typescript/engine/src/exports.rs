@@ -12,6 +12,20 @@ use crate::{ambient, command, heap, imports};
 
 thread_local! {
     static EXPORTS: RefCell<Value> = const { RefCell::new(Value::UNDEFINED) };
+    static PREPARED: RefCell<Option<Value>> = const { RefCell::new(None) };
+}
+
+/// Evaluates a script whose value [`load`] passes on. The build keeps the memory for many loads.
+///
+/// # Safety
+///
+/// The script was allocated with `cabi_realloc`.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn prepare(script: *mut u8, length: usize) -> bool {
+    wit_bindgen::rt::run_ctors_once();
+    let script = unsafe { Vec::from_raw_parts(script, length, length) };
+    js::start();
+    js::evaluate(script).map(|value| PREPARED.set(Some(value))).is_ok()
 }
 
 /// Evaluates the bundle of a project. Only the build calls it, and then keeps the memory. If the script
@@ -25,10 +39,13 @@ unsafe extern "C" fn load(script: *mut u8, length: usize) -> bool {
     // Otherwise the linker would run static constructors before every export.
     wit_bindgen::rt::run_ctors_once();
     let script = unsafe { Vec::from_raw_parts(script, length, length) };
-    js::start();
+    let prepared = PREPARED.take().unwrap_or_else(|| {
+        js::start();
+        Value::UNDEFINED
+    });
     let loaded = js::evaluate(script).and_then(|main| {
         let engine = imports::engine()?;
-        main.call(std::slice::from_ref(&engine))?;
+        main.call(&[engine.clone(), prepared])?;
         js::run_jobs()?;
         command::object()?;
         engine.get(atom!("exports"))
