@@ -54,6 +54,31 @@ pub fn gzip(bytes: &[u8]) -> Option<Vec<u8>> {
     encoder.finish().ok().filter(|out| out.len() < bytes.len())
 }
 
+/// Compresses a body that comes in pieces.
+pub struct GzipWriter(GzEncoder<Vec<u8>>);
+
+impl Default for GzipWriter {
+    fn default() -> Self {
+        Self(GzEncoder::new(Vec::new(), Compression::fast()))
+    }
+}
+
+impl GzipWriter {
+    pub fn write(&mut self, piece: &[u8]) -> std::io::Result<()> {
+        self.0.write_all(piece)
+    }
+
+    /// Returns the further bytes that a reader needs to decode all pieces so far.
+    pub fn flush(&mut self) -> std::io::Result<Bytes> {
+        self.0.flush()?;
+        Ok(std::mem::take(self.0.get_mut()).into())
+    }
+
+    pub fn finish(self) -> std::io::Result<Bytes> {
+        self.0.finish().map(Bytes::from)
+    }
+}
+
 /// What the header says about gzip overrides what it says about `*`.
 pub fn accepts_gzip(header: Option<&str>) -> bool {
     let Some(header) = header else { return false };
@@ -107,6 +132,27 @@ mod tests {
             assert_eq!(gunzip(&gzip(&zeros).unwrap()).unwrap(), zeros);
         }
         assert_eq!(gunzip(b"").unwrap_err().http_status(), 400);
+    }
+
+    #[test]
+    fn each_flushed_piece_can_be_decoded_at_once() {
+        use std::hash::{DefaultHasher, Hasher as _};
+        let mut noise = DefaultHasher::new();
+        let mut writer = GzipWriter::default();
+        let mut reader = flate2::write::GzDecoder::new(Vec::new());
+        for length in [1, 40_000, 7, 65_536, 32_768, 200_000] {
+            let mut piece = Vec::new();
+            for _ in 0..length {
+                noise.write_u8(0);
+                piece.push(noise.finish() as u8);
+            }
+            writer.write(&piece).unwrap();
+            reader.write_all(&writer.flush().unwrap()).unwrap();
+            reader.flush().unwrap();
+            assert!(std::mem::take(reader.get_mut()) == piece, "{length}");
+        }
+        reader.write_all(&writer.finish().unwrap()).unwrap();
+        assert!(reader.finish().unwrap().is_empty());
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! until it is answered. But a body may arrive slowly, and a client may read its answer slowly or
 //! not at all.
 
+use std::net::{IpAddr, Ipv6Addr};
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -19,11 +20,18 @@ pub struct Budget {
     bytes_max: usize,
     /// A reservation of so many bytes is never refused.
     small_bytes: usize,
+    /// The budget of which this is a part.
+    whole: Option<Arc<Budget>>,
 }
 
 impl Budget {
     pub fn new(bytes_max: usize) -> Self {
-        Self { bytes: AtomicUsize::new(0), bytes_max, small_bytes: 0 }
+        Self { bytes: AtomicUsize::new(0), bytes_max, small_bytes: 0, whole: None }
+    }
+
+    /// Its bytes also count against `whole`.
+    pub fn within(self, whole: Arc<Self>) -> Self {
+        Self { whole: Some(whole), ..self }
     }
 
     /// Never refuses a small body, so that others' large ones do not keep it away.
@@ -34,11 +42,26 @@ impl Budget {
     /// Then reads that are only useful, not needed, should wait.
     pub fn is_half_full(&self) -> bool {
         self.bytes.load(Relaxed) > self.bytes_max / 2
+            || self.whole.as_deref().is_some_and(Self::is_half_full)
     }
 
     /// Empty at first.
     pub fn reserve(&self) -> Reservation<&Self> {
         Reservation::new(self)
+    }
+
+    /// Counts the bytes in any case. False if there was no room for them.
+    fn take(&self, bytes: usize) -> bool {
+        let fits = self.bytes.fetch_add(bytes, Relaxed).saturating_add(bytes) <= self.bytes_max;
+        let fits_whole = self.whole.as_ref().is_none_or(|whole| whole.take(bytes));
+        fits && fits_whole
+    }
+
+    fn give_back(&self, bytes: usize) {
+        self.bytes.fetch_sub(bytes, Relaxed);
+        if let Some(whole) = &self.whole {
+            whole.give_back(bytes);
+        }
     }
 }
 
@@ -57,10 +80,7 @@ impl<B: Deref<Target = Budget>> Reservation<B> {
     /// Counts more bytes. If the budget has no room for them, this releases all bytes of the
     /// reservation.
     pub fn add(&mut self, bytes: usize) -> Result<(), Status> {
-        let before = self.budget.bytes.fetch_add(bytes, Relaxed);
-        self.bytes += bytes;
-        let budget = &*self.budget;
-        if before.saturating_add(bytes) <= budget.bytes_max || self.bytes <= budget.small_bytes {
+        if self.overdraw(bytes) || self.bytes <= self.budget.small_bytes {
             return Ok(());
         }
         self.release();
@@ -72,7 +92,7 @@ impl<B: Deref<Target = Budget>> Reservation<B> {
     /// Counts more bytes, even if the budget has no room for them. False if it had none.
     pub fn overdraw(&mut self, bytes: usize) -> bool {
         self.bytes += bytes;
-        self.budget.bytes.fetch_add(bytes, Relaxed).saturating_add(bytes) <= self.budget.bytes_max
+        self.budget.take(bytes)
     }
 
     /// Counts this many bytes instead of those before, like [`add`](Self::add).
@@ -80,7 +100,7 @@ impl<B: Deref<Target = Budget>> Reservation<B> {
         if bytes > self.bytes {
             return self.add(bytes - self.bytes);
         }
-        self.budget.bytes.fetch_sub(self.bytes - bytes, Relaxed);
+        self.budget.give_back(self.bytes - bytes);
         self.bytes = bytes;
         Ok(())
     }
@@ -88,7 +108,7 @@ impl<B: Deref<Target = Budget>> Reservation<B> {
     pub fn release(&mut self) {
         match std::mem::take(&mut self.bytes) {
             0 => {}
-            bytes => _ = self.budget.bytes.fetch_sub(bytes, Relaxed),
+            bytes => self.budget.give_back(bytes),
         }
     }
 }
@@ -125,6 +145,14 @@ pub fn cover(budget: &Arc<Budget>, bytes: Bytes) -> Result<Bytes, Status> {
 /// The same bytes, which keep a reservation for as long as anybody holds a part of them.
 pub fn keeping(bytes: Bytes, reservation: impl Send + 'static) -> Bytes {
     Bytes::from_owner(ReservedBytes { bytes, _reservation: reservation })
+}
+
+/// The addresses that have one share together. A machine can use any address of its /64.
+pub fn network_of(address: IpAddr) -> IpAddr {
+    match address {
+        IpAddr::V4(_) => address,
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
+    }
 }
 
 /// Not RESOURCE_EXHAUSTED, which promises that nothing was stored.

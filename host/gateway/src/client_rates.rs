@@ -14,7 +14,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::limits::{
     CLIENT_COUNT_STEPS, CLIENT_COUNTS_MAX, CLIENT_COUNTS_SHARED_MAX, CLIENT_COUNTS_SWEPT_EVERY_MS,
-    MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX,
+    MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX, PREFLIGHTS_PER_REQUEST_MAX,
+    SPARE_PREFLIGHTS_PER_MINUTE_MAX,
 };
 use stead_common::telemetry::{LimitLabels, Metrics};
 use stead_common::{CLAIM, Status, clock};
@@ -30,6 +31,7 @@ pub struct ClientRates {
 pub struct PendingPreflight {
     counts: Arc<Mutex<ClientCounts>>,
     limits: Vec<ClientLimit>,
+    allowance: ClientLimit,
     address: IpAddr,
     _turn: OwnedSemaphorePermit,
 }
@@ -111,7 +113,23 @@ impl ClientRates {
             return Ok(None);
         }
         self.refuse(refusal)?;
-        Ok(Some(PendingPreflight { counts: self.counts.clone(), limits, address, _turn: turn }))
+        Ok(Some(PendingPreflight {
+            counts: self.counts.clone(),
+            limits,
+            allowance: preflight_allowance(handler),
+            address,
+            _turn: turn,
+        }))
+    }
+
+    /// A request that has passed the limits justifies its preflights, so the many users of one proxy never run out of them.
+    pub fn refund_preflights(&self, handler: &str, address: IpAddr) {
+        let allowance = preflight_allowance(handler);
+        let counts = &mut *self.counts.lock();
+        let [own, shared] = counts.keys(&allowance, None, address);
+        if let Some(calls) = counts.own.get_mut(&own).or(counts.shared.get_mut(&shared)) {
+            calls.take_back(PREFLIGHTS_PER_REQUEST_MAX);
+        }
     }
 
     fn refuse(&self, refusal: Option<(&ClientLimit, u64)>) -> Result<(), Status> {
@@ -126,9 +144,23 @@ impl ClientRates {
 }
 
 impl PendingPreflight {
-    /// The handler has responded as to a preflight, and has done no work.
+    /// The handler has responded as to a preflight, and has done no work that the host can see. It may still have
+    /// computed, so only an allowance of such preflights is free.
     pub fn waive(mut self) {
-        self.limits.clear();
+        let allowance = std::slice::from_ref(&self.allowance);
+        let is_free =
+            self.counts.lock().count(allowance, None, self.address, clock::unix_ms()).is_none();
+        if is_free {
+            self.limits.clear();
+        }
+    }
+}
+
+fn preflight_allowance(handler: &str) -> ClientLimit {
+    ClientLimit {
+        name: format!("{handler}/OPTIONS/free").into(),
+        per: ClientKind::Address,
+        rate: CallRate { calls: SPARE_PREFLIGHTS_PER_MINUTE_MAX, period_ms: 60_000 },
     }
 }
 
@@ -227,6 +259,14 @@ impl CallsOfClient {
         })
     }
 
+    fn take_back(&mut self, mut count: u32) {
+        for (_, calls) in self.0.iter_mut().rev() {
+            let taken = count.min(*calls);
+            *calls -= taken;
+            count -= taken;
+        }
+    }
+
     /// The calls of one step count for as long as the last of them.
     fn add(&mut self, rate: CallRate, now_ms: u64) {
         let (until_ms, step_ms) =
@@ -279,6 +319,28 @@ mod tests {
             });
             let runs: Vec<u32> = futures_util::future::join_all(burst).await;
             assert_eq!(runs.iter().sum::<u32>(), wanted);
+        }
+    }
+
+    #[tokio::test]
+    async fn free_preflights_run_out_unless_requests_follow_them() {
+        let rate = CallRate { calls: 2, period_ms: 60_000 };
+        let limits = [ClientLimit { name: "S/M".into(), per: ClientKind::Caller, rate }];
+        let proxy = IpAddr::from([192, 0, 2, 1]);
+        let sent = 2 * SPARE_PREFLIGHTS_PER_MINUTE_MAX;
+        for (is_followed, wanted) in [(true, sent), (false, SPARE_PREFLIGHTS_PER_MINUTE_MAX + 2)] {
+            let rates = ClientRates::new(Metrics::default());
+            let mut runs = 0;
+            for _ in 0..sent {
+                let Ok(pending) = rates.admit_preflight("S", &limits, proxy).await else { break };
+                pending.unwrap().waive();
+                runs += 1;
+                if is_followed {
+                    rates.refund_preflights("S", proxy);
+                }
+            }
+            assert_eq!(runs, wanted);
+            rates.admit(&limits, &[], proxy).unwrap();
         }
     }
 

@@ -38,10 +38,18 @@ pub async fn handle(
     let routes = edge.backend.routes();
     let is_head = *request.method() == Method::HEAD;
     if !routes.mounts.is_empty()
-        && let Some(mount) = web::mount_of(edge, &routes, &request)
+        && let Some(mount) = web::mount_of(&routes, &request)
     {
-        let response = web::serve(edge, (&routes, mount), (connection, remote), request).await;
-        return if is_head { without_content(response) } else { response };
+        if !edge.backend.wants(request.uri().path()) {
+            let response = web::serve(edge, (&routes, mount), (connection, remote), request).await;
+            return if is_head { without_content(response) } else { response };
+        }
+        if let Some(attempt) = web::own_openapi::attempt(&request) {
+            let response = web::serve(edge, (&routes, mount), (connection, remote), attempt).await;
+            if web::own_openapi::is_document(&response) {
+                return if is_head { without_content(response) } else { response };
+            }
+        }
     }
     let preflight = |cors: &Cors| cors.preflight(request.method(), request.headers());
     if let Some(response) = edge.cors.as_ref().and_then(preflight) {
@@ -149,6 +157,7 @@ async fn unary(
         true => EdgeSpan::begin(parts, scheme, protocol, is_connect, &mut head.metadata),
         false => EdgeSpan::default(),
     };
+    let bodies = edge.bodies.of(remote.client_address(&parts.headers));
     let mut exchange = Exchange {
         backend: &*edge.backend,
         routes,
@@ -161,8 +170,8 @@ async fn unary(
         span,
         arrived: clock::now(),
         body_read_timeout: edge.options.body_read_timeout,
-        bodies: &edge.bodies,
-        held: edge.bodies.reserve(),
+        bodies,
+        held: bodies.reserve(),
         conversions: &edge.conversions,
         converting: None,
         answer_metadata: None,

@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use crate::body::Body;
 use crate::limits;
 
+#[derive(Default)]
 pub struct RequestContent {
     body: Option<Incoming>,
     /// None for HTTP/2, and when the body has come to its end.

@@ -9,6 +9,7 @@ mod ports;
 mod server;
 
 mod activity;
+mod body_budgets;
 mod connections;
 mod self_wake;
 mod tls;

@@ -11,6 +11,12 @@ pub const STREAM_READ_AHEAD_BYTES_MAX: usize = BODY_BYTES_MAX;
 // Connections and requests.
 /// Bodies of requests that are arriving or not answered yet.
 pub const REQUEST_BODIES_BYTES_MAX: usize = 256 * MIB;
+/// The part of them that one address may have.
+pub const ADDRESS_BODIES_BYTES_MAX: usize = 192 * MIB;
+/// Addresses are spread over so many counts of those bytes.
+pub const ADDRESS_BODY_COUNTS: usize = 1_024;
+/// The part of a full port's connections that one address may keep when others need room.
+pub const ADDRESS_CONNECTIONS_PERCENT: usize = 75;
 /// Answers that clients have not read yet. Those of one piece do not count.
 pub const ANSWERS_BYTES_MAX: usize = 256 * MIB;
 /// Large replies that wait to be converted into answers.
@@ -128,8 +134,16 @@ pub const UPLOAD_STREAMED_AFTER: Duration = Duration::from_millis(100);
 /// The host waits so long for a body, and a second more for each so many bytes of it.
 pub const UPLOAD_PATIENCE: Duration = Duration::from_secs(10);
 pub const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 1_024;
-/// The SDKs stream a larger response, so the host does not compress it.
-pub const HANDLER_WHOLE_RESPONSE_BYTES_MAX: usize = MIB;
+/// Each takes about a third of a MiB. Further streamed responses are not compressed.
+pub const COMPRESSED_STREAMS_MAX: usize = 256;
+/// After it has compressed so much of a stream, a task lets others run.
+pub const COMPRESSED_AT_ONCE_BYTES_MAX: usize = 64 * KIB;
+/// The free preflights of one address that no admitted request follows.
+pub const SPARE_PREFLIGHTS_PER_MINUTE_MAX: u32 = 300;
+/// The browser's and the host's.
+pub const PREFLIGHTS_PER_REQUEST_MAX: u32 = 2;
+/// Middleware accepts a preflight with a word such as `OK` at most. A longer body is a result.
+pub const PREFLIGHT_BODY_BYTES_MAX: usize = 31;
 /// The preflights of one address that a handler may take for ordinary requests, if it limits only all clients together.
 /// Further ones use up that limit.
 pub const MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX: u32 = 10;

@@ -22,6 +22,14 @@ pub struct MountedHandler {
     pub method: Arc<Method>,
 }
 
+impl MountedHandler {
+    pub fn is_limited(&self) -> bool {
+        let limits_clients =
+            self.method.edge.as_ref().is_some_and(|options| !options.limits.is_empty());
+        limits_clients || self.method.limit.is_some()
+    }
+}
+
 /// A prefix comes before the shorter ones under which it lies.
 pub fn of(live: &Live) -> Vec<Mount> {
     let empty = |prefix: &PathPrefix, module: &Arc<Module>| Mount {

@@ -29,7 +29,7 @@ const SEC_FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
 pub enum AllowedHosts {
     #[default]
     Any,
-    /// `localhost`, every IP address, names without a dot, and these.
+    /// `localhost`, every IP address, names without a dot, and these, which may have a port.
     Local(Vec<String>),
 }
 
@@ -45,19 +45,39 @@ impl AllowedHosts {
     }
 
     fn lists(&self, name: &str) -> bool {
-        matches!(self, Self::Local(names) if names.iter().any(|it| it.eq_ignore_ascii_case(name)))
+        self.entries().iter().any(|entry| split_port(entry).0.eq_ignore_ascii_case(name))
     }
 
-    /// The name that a handler sees in place of `host`, if names are listed and this is none of them. An IP address is
-    /// harmless to the port, and probes use one, but in a link it may lead to a client's own server.
-    pub fn stand_in_for(&self, host: &str) -> Option<&str> {
-        let Self::Local(names) = self else { return None };
-        let first = names.first()?;
-        let name = match host.rsplit_once(':') {
-            Some((name, port)) if port.parse::<u16>().is_ok() => name,
-            _ => host,
-        };
-        if self.lists(name.trim_end_matches('.')) { None } else { Some(first) }
+    pub fn entries(&self) -> &[String] {
+        match self {
+            Self::Any => &[],
+            Self::Local(entries) => entries,
+        }
+    }
+
+    /// Whether a handler may see the name of `host`, whatever its port is.
+    pub fn shows_name_of(&self, host: &str) -> bool {
+        self.entries().is_empty() || self.lists(split_port(host).0)
+    }
+
+    /// The host that a handler sees in place of `host`, if hosts are listed and this is none of them. An IP address or
+    /// another port is harmless to the node, and probes use them, but in a link they may lead to a client's own server.
+    ///
+    /// A name that is listed without a port may have `own_port`.
+    pub fn stand_in_for(&self, host: &str, own_port: Option<u16>) -> Option<&str> {
+        let first = self.entries().first()?;
+        let (name, port) = split_port(host);
+        let mut namesake = None;
+        for entry in self.entries() {
+            let (listed_name, listed_port) = split_port(entry);
+            if listed_name.eq_ignore_ascii_case(name) {
+                if port == listed_port || listed_port.is_none() && port == own_port {
+                    return None;
+                }
+                namesake = namesake.or(Some(entry));
+            }
+        }
+        Some(namesake.unwrap_or(first).as_str())
     }
 
     pub fn check(&self, host: &str) -> Result<(), Status> {
@@ -81,6 +101,16 @@ impl AllowedHosts {
             || host.eq_ignore_ascii_case(of_page)
             || host.eq_ignore_ascii_case(name) && self.lists(name)
     }
+}
+
+/// Unlike [`name_of`], this leaves all that is no port in the name, which then matches no listed one.
+pub fn split_port(host: &str) -> (&str, Option<u16>) {
+    if let Some((name, port)) = host.rsplit_once(':')
+        && let Ok(port) = port.parse()
+    {
+        return (name.trim_end_matches('.'), Some(port));
+    }
+    (host.trim_end_matches('.'), None)
 }
 
 /// Without user and port.

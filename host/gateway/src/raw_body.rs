@@ -12,9 +12,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::answer_metadata::{self, Slot};
 use crate::body::Body;
 use crate::etag::{self, AnswerTag};
-use crate::limits::{
-    COMPRESS_BYTES_MIN, HANDLER_WHOLE_RESPONSE_BYTES_MAX, HEADER_BYTES_MAX, HEADERS_MAX,
-};
+use crate::limits::{COMPRESS_BYTES_MIN, HEADER_BYTES_MAX, HEADERS_MAX};
 use crate::representation::Representation;
 use stead_codec::compression;
 use stead_common::{Code, Status, text};
@@ -142,13 +140,7 @@ pub fn transfer(
 
 /// Fits a response to HEAD, whose body the handler has left out, to what [`transfer`] makes of the response to GET.
 pub fn describe_get(head: &mut ResponseParts, request: &Parts, accept_encoding: Option<&str>) {
-    let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
-    let length = text(CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok());
-    let compressed_lengths = COMPRESS_BYTES_MIN..=HANDLER_WHOLE_RESPONSE_BYTES_MAX;
-    let may_compress = length.is_none_or(|length| compressed_lengths.contains(&length))
-        && text(CONTENT_TYPE).is_some_and(is_compressible)
-        && !Representation::of(&head.headers, &None).is_fixed;
-    if may_compress {
+    if may_compress_unseen(head) {
         head.headers.append(VARY, HeaderValue::from_static("accept-encoding"));
         // HEAD may lack the length, but must have no other than GET (RFC 9110, 8.6).
         if compression::accepts_gzip(accept_encoding) {
@@ -159,6 +151,16 @@ pub fn describe_get(head: &mut ResponseParts, request: &Parts, accept_encoding: 
     if head.status == StatusCode::OK && is_known {
         make_not_modified(head);
     }
+}
+
+/// Whether the host may compress a body of which it has only the head.
+pub fn may_compress_unseen(head: &ResponseParts) -> bool {
+    let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
+    let length = text(CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok());
+    length.is_none_or(|length| length >= COMPRESS_BYTES_MIN)
+        && text(CONTENT_TYPE).is_some_and(is_compressible)
+        && head.status != StatusCode::PARTIAL_CONTENT
+        && !Representation::of(&head.headers, &None).is_fixed
 }
 
 /// A cache copies the headers of a 304 to its stored response, which may have another encoding.

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use http::{HeaderMap, HeaderName};
 
+use stead_common::budget::network_of;
 use stead_common::config::TrustedProxies;
 
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -22,6 +23,11 @@ impl RemoteEnd {
     pub fn new(address: IpAddr, proxies: &TrustedProxies) -> Self {
         let address = address.to_canonical();
         Self { address, proxies: proxies.has(address).then(|| proxies.clone()) }
+    }
+
+    /// None for a trusted proxy, whose connections are those of many clients.
+    pub fn network(&self) -> Option<IpAddr> {
+        self.proxies.is_none().then(|| network_of(self.address))
     }
 
     /// Each proxy appends the address that it sees. What stands before the last untrusted one may be made up.
@@ -54,6 +60,13 @@ impl RemoteEnd {
         self.proxies.as_ref()?;
         last_first(headers, name).next().filter(|item| !item.is_empty())
     }
+}
+
+/// Whether a request says that it has passed a proxy, trusted or not.
+pub fn is_forwarded(headers: &HeaderMap) -> bool {
+    [X_FORWARDED_FOR, X_FORWARDED_PROTO, X_FORWARDED_HOST]
+        .iter()
+        .any(|name| headers.contains_key(name))
 }
 
 /// The lines are split as bytes, so that a client's odd bytes cannot hide what a proxy has appended.

@@ -17,12 +17,14 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::activity::{Activity, WatchedIo};
 use crate::backend::Backend;
+use crate::body_budgets::BodyBudgets;
 use crate::connections::{ConnectionNumber, Connections};
 use crate::conversions::Conversions;
 use crate::cors::Cors;
@@ -35,7 +37,6 @@ use crate::socket::SocketSlot;
 use crate::unread::UnreadAnswers;
 use crate::{dispatch, tls};
 use stead_common::LogThrottle;
-use stead_common::budget::Budget;
 use stead_common::clock::{self, Instant};
 use stead_common::config::{CorsConfig, TrustedProxies};
 use stead_common::telemetry::Metrics;
@@ -112,7 +113,11 @@ pub struct Edge {
     pub backend: Arc<dyn Backend>,
     pub options: ServerOptions,
     pub cors: Option<Cors>,
-    pub bodies: Arc<Budget>,
+    /// The port's number.
+    pub port: Option<u16>,
+    pub bodies: BodyBudgets,
+    /// Bounds the streamed responses that are being compressed.
+    pub compressors: Arc<Semaphore>,
     pub answers: Arc<UnreadAnswers>,
     pub conversions: Conversions,
     http: auto::Builder<TokioExecutor>,
@@ -131,7 +136,12 @@ pub async fn serve(
     let edge = Arc::new(Edge {
         backend,
         cors: Cors::new(&options.cors),
-        bodies: Arc::new(Budget::new(options.request_bodies_bytes_max).admitting_small()),
+        port: listener.local_addr().ok().map(|address| address.port()),
+        bodies: BodyBudgets::new(
+            options.request_bodies_bytes_max,
+            limits::ADDRESS_BODIES_BYTES_MAX,
+        ),
+        compressors: Arc::new(Semaphore::new(limits::COMPRESSED_STREAMS_MAX)),
         answers: Arc::new(UnreadAnswers::new(limits::ANSWERS_BYTES_MAX)),
         conversions: Conversions::new(processors, limits::WAITING_REPLIES_BYTES_MAX),
         http: protocols(),
@@ -146,22 +156,26 @@ pub async fn serve(
             () = shutdown.cancelled() => break,
         };
         match accepted {
-            Ok((stream, from)) if connections.has_room(edge.options.connections_max) => {
-                let activity = Arc::new(Activity::new(clock::now()));
+            Ok((stream, from)) => {
                 let remote = RemoteEnd::new(from.ip(), &edge.options.proxies);
+                let network = remote.network();
+                if !connections.has_room(network, edge.options.connections_max) {
+                    // Either this connection or a busy one is closed.
+                    edge.options.metrics.connections_refused.inc();
+                    if !connections.displace_for(network, edge.options.connections_max) {
+                        continue;
+                    }
+                }
+                let activity = Arc::new(Activity::new(clock::now()));
                 let edge = edge.clone();
-                connections.spawn(activity.clone(), |number| {
+                connections.spawn(network, activity.clone(), |number| {
                     connection(edge, stream, activity, number, remote)
                 });
-            }
-            Ok((stream, _)) => {
-                edge.options.metrics.connections_refused.inc();
-                drop(stream);
             }
             Err(error) if is_of_one_connection(&error) => {}
             Err(error) => {
                 // The process may have too few file descriptors.
-                connections.make_room();
+                connections.make_room(None);
                 if let Some(left_out) = warnings.admit(&(), clock::now()) {
                     tracing::warn!(%error, left_out, "cannot accept connections; trying again");
                 }

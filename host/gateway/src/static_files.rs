@@ -37,33 +37,45 @@ pub fn file(folder: &StaticFolder, parts: &Parts, rest: &str) -> Option<Response
     }
     // The relative links of an index need the slash. No file has an empty name, so the path cannot be `//other.site`.
     found(folder, &format!("{path}/"))?;
-    let query = parts.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::PERMANENT_REDIRECT;
-    set(response.headers_mut(), LOCATION, format!("{}/{query}", parts.uri.path()).into());
-    response.headers_mut().insert(CACHE_CONTROL, REVALIDATED);
-    Some(response)
+    Some(redirect(parts, &format!("{}/", parts.uri.path())))
+}
+
+/// Responds to `/about` with `about.html`, as generators of sites expect.
+pub fn page(folder: &StaticFolder, parts: &Parts, rest: &str) -> Option<Response<Body>> {
+    if !is_read(parts) {
+        return None;
+    }
+    let path = decoded(rest.strip_suffix('/').unwrap_or(rest))?;
+    let file = found(folder, &format!("{path}.html"))?;
+    Some(match parts.uri.path().strip_suffix('/') {
+        // The slash would change the meaning of the page's relative links.
+        Some(bare) => redirect(parts, bare),
+        None => respond(file, parts, REVALIDATED),
+    })
 }
 
 /// Responds with the fallback page if a browser asks for a page. Scripts and clients of an API need their 404.
 pub fn fallback(folder: &StaticFolder, parts: &Parts, rest: &str) -> Option<Response<Body>> {
     let page = folder.file(folder.fallback.as_ref()?)?;
     let path = percent_decode_str(rest).decode_utf8_lossy();
-    let is_page = !(static_folder::is_asset(&path) || path.contains("/."));
+    let is_page =
+        !path.contains("/.") && (!static_folder::is_asset(&path) || is_navigation(&parts.headers));
     let is_html = |item: &str| {
         item.split(';').next().is_some_and(|name| name.trim().eq_ignore_ascii_case("text/html"))
     };
     (is_read(parts) && is_page && head::items(&parts.headers, ACCEPT).any(is_html)).then(|| {
         let mut response = respond(page, parts, REVALIDATED);
         response.headers_mut().insert(VARY, HeaderValue::from_static("accept, accept-encoding"));
+        vary_by_navigation(parts, &mut response);
         response
     })
 }
 
 /// A browser may get the fallback page in place of a 404, so a cache must not give it the 404 of another client.
-pub fn vary_not_found(folder: &StaticFolder, response: &mut Response<Body>) {
+pub fn vary_not_found(folder: &StaticFolder, parts: &Parts, response: &mut Response<Body>) {
     if folder.fallback.is_some() && response.status() == StatusCode::NOT_FOUND {
         response.headers_mut().append(VARY, HeaderValue::from_static("accept"));
+        vary_by_navigation(parts, response);
     }
 }
 
@@ -74,6 +86,29 @@ pub fn refusal(folder: &StaticFolder, parts: &Parts, rest: &str) -> Option<Respo
     let mut response = error::json(&Status::unimplemented(sentence).with_http(405));
     response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     Some(response)
+}
+
+/// Over plain HTTP, browsers send no `sec-fetch-mode`, but each navigation asks for HTTPS.
+fn is_navigation(headers: &HeaderMap) -> bool {
+    match headers.get("sec-fetch-mode") {
+        Some(mode) => mode == "navigate",
+        None => headers.contains_key("upgrade-insecure-requests"),
+    }
+}
+
+fn vary_by_navigation(parts: &Parts, response: &mut Response<Body>) {
+    if static_folder::is_asset(&percent_decode_str(parts.uri.path()).decode_utf8_lossy()) {
+        let names = HeaderValue::from_static("sec-fetch-mode, upgrade-insecure-requests");
+        response.headers_mut().append(VARY, names);
+    }
+}
+
+fn redirect(parts: &Parts, path: &str) -> Response<Body> {
+    let query = parts.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let mut headers = HeaderMap::new();
+    set(&mut headers, LOCATION, format!("{path}{query}").into());
+    headers.insert(CACHE_CONTROL, REVALIDATED);
+    response(StatusCode::PERMANENT_REDIRECT, headers, Body::empty())
 }
 
 fn is_read(parts: &Parts) -> bool {

@@ -1,5 +1,7 @@
 //! Requests for HTTP handlers and static files. They get what no method of a service takes.
 
+mod compressed_stream;
+pub mod own_openapi;
 mod preflight;
 mod request_head;
 mod upload;
@@ -61,9 +63,8 @@ struct WebExchange<'a> {
     grant: Option<OriginGrant>,
 }
 
-/// None if the request is for a method or for the host, or lies under no prefix.
+/// None if the request is for a method, or lies under no prefix.
 pub fn mount_of<'a>(
-    edge: &Edge,
     routes: &'a Routes,
     request: &HttpRequest<RequestContent>,
 ) -> Option<&'a Mount> {
@@ -72,7 +73,6 @@ pub fn mount_of<'a>(
     if !path.starts_with('/')
         || request.method() == Method::CONNECT
         || routes.by_path.contains_key(path)
-        || edge.backend.wants(path)
         || headers.contains_key("stead-short-names")
     {
         return None;
@@ -129,7 +129,7 @@ pub fn serve<'a>(
         }
         let mut response = exchange.end(mount, served);
         if let Some(folder) = &mount.files {
-            static_files::vary_not_found(folder, &mut response);
+            static_files::vary_not_found(folder, &parts, &mut response);
         }
         response
     })
@@ -175,7 +175,10 @@ impl<'a> WebExchange<'a> {
         if let Some(file) = files.and_then(|it| static_files::file(it, parts, rest)) {
             return Ok(file);
         }
-        let fallback = || static_files::fallback(files?, parts, rest);
+        let fallback = || {
+            static_files::page(files?, parts, rest)
+                .or_else(|| static_files::fallback(files?, parts, rest))
+        };
         let Some(handler) = &mount.handler else {
             return fallback().or_else(|| static_files::refusal(files?, parts, rest)).ok_or_else(
                 || Status::not_found(format!("nothing is served at {}", text::clip(path, 200))),
@@ -232,9 +235,8 @@ impl<'a> WebExchange<'a> {
         let MountedHandler { service, method, .. } = handler;
         let address = remote.client_address(&parts.headers);
         let limits = method.edge.as_ref().map(|options| &options.limits[..]).unwrap_or_default();
-        let is_limited = !limits.is_empty() || method.limit.is_some();
         let pending = match edge.backend.client_rates() {
-            Some(rates) if is_limited => {
+            Some(rates) if handler.is_limited() => {
                 rates.admit_preflight(service.name.as_str(), limits, address).await?
             }
             _ => None,
@@ -250,7 +252,7 @@ impl<'a> WebExchange<'a> {
         pending: Option<PendingPreflight>,
     ) -> Result<Response<Body>, Status> {
         let Self { edge, remote, .. } = *self;
-        let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts)?;
+        let head = request_head::read(parts, remote, self.scheme, edge)?;
         let address = remote.client_address(&parts.headers);
         let visit = HandlerVisit { address, body_bytes: 0, is_head: false, is_preflight: is_free };
         let request = self.request(handler, &head, self.metadata.clone());
@@ -267,7 +269,7 @@ impl<'a> WebExchange<'a> {
             return Box::pin(self.call_with_preflight(handler, parts)).await;
         }
         let MountedHandler { settings, method, .. } = handler;
-        let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts)?;
+        let head = request_head::read(parts, remote, self.scheme, edge)?;
         let address = remote.client_address(&parts.headers);
         if let Some(tokens) = &edge.options.tokens
             && parts.headers.contains_key(AUTHORIZATION)
@@ -279,7 +281,7 @@ impl<'a> WebExchange<'a> {
         if let (Some(options), Some(rates)) = (&method.edge, edge.backend.client_rates()) {
             rates.admit(&options.limits, &self.metadata, address)?;
         }
-        let mut held = edge.bodies.reserve();
+        let mut held = edge.bodies.of(address).reserve();
         let (body, rest) =
             RequestUpload::begin(body, parts.version, settings.body_bytes_max, &mut held).await?;
         let is_head = parts.method == Method::HEAD;
@@ -287,7 +289,17 @@ impl<'a> WebExchange<'a> {
         let metadata = std::mem::take(&mut self.metadata);
         let request =
             self.request(handler, &HandlerRequest { body, more: rest.is_some(), ..head }, metadata);
-        run_handler(edge, handler, parts, request, rest, visit, None).await
+        let response = run_handler(edge, handler, parts, request, rest, visit, None).await;
+        let is_deferred =
+            response.as_ref().is_err_and(|status| matches!(status.http_status(), 429 | 503));
+        if handler.is_limited()
+            && !is_deferred
+            && parts.headers.contains_key(ORIGIN)
+            && let Some(rates) = edge.backend.client_rates()
+        {
+            rates.refund_preflights(handler.service.name.as_str(), address);
+        }
+        response
     }
 
     fn request(
@@ -379,11 +391,15 @@ async fn run_handler(
             };
             Ok(raw_body::transfer(Response::from_parts(head, bytes), parts, encodings, &None))
         }
-        HandlerBody::Streamed(pieces) => {
+        HandlerBody::Streamed(mut pieces) => {
             if visit.is_head {
                 raw_body::describe_get(&mut head, parts, encodings);
-            } else if !head.headers.contains_key(CONTENT_LENGTH) {
-                keep_alive::pass_at_once(&mut head.headers);
+            } else {
+                if !head.headers.contains_key(CONTENT_LENGTH) {
+                    keep_alive::pass_at_once(&mut head.headers);
+                }
+                pieces =
+                    compressed_stream::negotiate(&edge.compressors, &mut head, encodings, pieces);
             }
             Ok(Response::from_parts(head, Body::new(pieces.map_ok(Frame::data))))
         }

@@ -74,7 +74,9 @@ pub const HANDLER_HEADER_BYTES_MAX: usize = 64 * KIB;
 pub const HANDLER_STREAMS_PERCENT: usize = 75;
 pub const HANDLER_STREAM_WAIT_MAX: Duration = Duration::from_secs(5);
 pub const HANDLER_STREAM_TRIED_EVERY: Duration = Duration::from_millis(50);
-/// The parts of a handler's instances, and of its streams, that one address may have.
+/// The wait of a further stream that keeps the last permit of a `concurrency` from another address.
+pub const HANDLER_STREAM_YIELDS_AFTER: Duration = Duration::from_millis(500);
+/// The parts of a handler's instances and `concurrency`, and of its streams, that one address may have.
 pub const ADDRESS_REQUESTS_PERCENT: usize = 85;
 pub const ADDRESS_STREAMS_PERCENT: usize = 75;
 /// With a body of this size, a handler that runs out of memory or time has not crashed.

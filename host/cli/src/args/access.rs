@@ -14,7 +14,7 @@ pub struct AccessArgs {
     pub cors_max_age: Option<String>,
 
     /// Names under which a node on a loopback address may be called, besides localhost; `*` allows any.
-    /// HTTP handlers see only these names.
+    /// HTTP handlers see only these names. Write NAME:PORT if clients call another port than 80, 443 or the node's.
     /// Separate several by commas, or repeat the flag [env: STEAD_ALLOWED_HOSTS]
     #[arg(long, value_name = "NAME", help_heading = "Browsers and TLS")]
     pub allowed_hosts: Vec<String>,

@@ -25,7 +25,7 @@ fn origin(typed: &str) -> Result<String, String> {
     })
 }
 
-/// Names without scheme and port.
+/// Names without a scheme, each with an optional port.
 pub(super) fn hosts(setting: &RawSetting) -> Result<Vec<String>, String> {
     let hosts = value::list(setting, "host names")?;
     if hosts.is_empty() && setting.value.is_str() {
@@ -39,12 +39,22 @@ fn host(typed: &str) -> Result<String, String> {
         return Ok(typed.into());
     }
     refuse_pattern(typed)?;
-    let host = ::url::Host::parse(typed.trim_end_matches('.')).map_err(|_| {
+    let with_port = typed
+        .rsplit_once(':')
+        .and_then(|(name, port)| Some((name, port.parse::<std::num::NonZeroU16>().ok()?)));
+    let name = with_port.map_or(typed, |(name, _)| name);
+    let host = ::url::Host::parse(name.trim_end_matches('.')).map_err(|_| {
         format!(
-            "{typed:?} is not the name of a host; write `*`, or a name without port like shop.example"
+            "{typed:?} is not the name of a host; write `*`, or a name like shop.example or shop.example:8443"
         )
     })?;
-    Ok(host.to_string())
+    match with_port.map(|(_, port)| port.get()) {
+        None => Ok(host.to_string()),
+        Some(80 | 443) => {
+            Err(format!("{typed:?} has a port that browsers leave out; write {host}"))
+        }
+        Some(port) => Ok(format!("{host}:{port}")),
+    }
 }
 
 fn refuse_pattern(typed: &str) -> Result<(), String> {

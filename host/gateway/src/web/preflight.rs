@@ -3,15 +3,17 @@
 //! A handler's CORS middleware has the only list of its origins. The host reads that list as a browser does, with a
 //! preflight of its own: before it refuses a script's POST, and before it sends the script an error.
 
+use bytes::Bytes;
 use http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
     ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_REQUEST_METHOD,
-    AUTHORIZATION, COOKIE, HOST, ORIGIN, VARY,
+    AUTHORIZATION, CACHE_CONTROL, COOKIE, HOST, ORIGIN, VARY,
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 
 use crate::client_rates::PendingPreflight;
+use crate::limits::PREFLIGHT_BODY_BYTES_MAX;
 use crate::pages;
 use stead_common::Status;
 use stead_runtime::action::{HandlerBody, IdlePreflight};
@@ -72,14 +74,34 @@ pub async fn settle(
         if is_understood(&response) && response.extensions().get::<IdlePreflight>().is_some() {
             pending.waive();
         }
-        Ok::<_, Status>(response)
+        Ok::<_, Status>(permission_of(&response))
     });
     settled.await.map_err(|_| Status::internal("the host failed while it ran a preflight"))?
 }
 
+/// A browser reads no more than this of the response. The rest could be a result that the handler's limit guards.
+fn permission_of(response: &Response<HandlerBody>) -> Response<HandlerBody> {
+    let mut permission = Response::new(HandlerBody::Whole(Bytes::new()));
+    *permission.status_mut() = response.status();
+    for (name, value) in response.headers() {
+        if name.as_str().starts_with("access-control-") || name == VARY || name == CACHE_CONTROL {
+            permission.headers_mut().append(name, value.clone());
+        }
+    }
+    permission
+}
+
 /// Whether the handler has taken a preflight for one. Code that ignores the method has done its usual work instead.
-fn is_understood<B>(response: &Response<B>) -> bool {
+fn is_understood(response: &Response<HandlerBody>) -> bool {
     let headers = response.headers();
+    let has_result = matches!(response.body(), HandlerBody::Whole(body) if body.len() > PREFLIGHT_BODY_BYTES_MAX);
+    let accepts = response.status().is_success() && !has_result;
+    // Starlette does so. Any other error may be a verdict, such as that on a password.
+    let refuses_origin = response.status() == StatusCode::BAD_REQUEST
+        && !headers.contains_key(ACCESS_CONTROL_ALLOW_ORIGIN);
+    if !(accepts || refuses_origin) {
+        return false;
+    }
     headers.contains_key(ACCESS_CONTROL_ALLOW_METHODS)
         || headers.contains_key(ACCESS_CONTROL_ALLOW_HEADERS)
         || response.status() == StatusCode::NO_CONTENT

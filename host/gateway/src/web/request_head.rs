@@ -1,6 +1,7 @@
 //! The head of a request, as an HTTP handler gets it.
 
 use std::borrow::Cow;
+use std::sync::Once;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, COOKIE, EXPECT, FORWARDED, HOST};
@@ -10,8 +11,9 @@ use http::{HeaderName, HeaderValue, Version};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use stead_proto::web::v1::{HandlerRequest, Header};
 
-use crate::pages::AllowedHosts;
-use crate::remote::{RemoteEnd, X_FORWARDED_HOST};
+use crate::pages::{AllowedHosts, split_port};
+use crate::remote::{RemoteEnd, X_FORWARDED_HOST, is_forwarded};
+use crate::server::Edge;
 use stead_common::Status;
 use stead_runtime::action::{is_kept_from_handlers, is_named_in};
 
@@ -34,9 +36,14 @@ pub fn read(
     parts: &Parts,
     remote: &RemoteEnd,
     scheme: &str,
-    hosts: &AllowedHosts,
+    edge: &Edge,
 ) -> Result<HandlerRequest, Status> {
-    let authority = authority(parts, remote, hosts)?;
+    let hosts = &edge.options.hosts;
+    let authority = authority(parts, remote, edge)?;
+    let is_other_port = |value: &HeaderValue| {
+        let usual = if scheme == "https" { 443 } else { 80 };
+        *value != split_port(authority).1.unwrap_or(usual).to_string()
+    };
     let header = |name: &str, value: &[u8]| Header {
         name: name.into(),
         value: Bytes::copy_from_slice(value),
@@ -48,7 +55,8 @@ pub fn read(
     for (name, value) in &parts.headers {
         let is_withheld = is_kept_from_handlers(name)
             || has_options && connection.iter().any(|line| is_named_in(line, name))
-            || names_unlisted_host(name, value, hosts);
+            || names_unlisted_host(name, value, hosts)
+            || name == "x-forwarded-port" && !hosts.entries().is_empty() && is_other_port(value);
         if !(name == HOST || name == COOKIE || name == EXPECT || is_withheld) {
             headers.push(header(name.as_str(), value.as_bytes()));
         }
@@ -82,7 +90,8 @@ pub fn read(
 
 /// Frameworks build links from these headers too.
 fn names_unlisted_host(name: &HeaderName, value: &HeaderValue, hosts: &AllowedHosts) -> bool {
-    let is_unlisted = |host: &str| hosts.stand_in_for(host.trim().trim_matches('"')).is_some();
+    let is_unlisted =
+        |host: &str| hosts.stand_in_for(host.trim().trim_matches('"'), None).is_some();
     if name == FORWARDED {
         let text = String::from_utf8_lossy(value.as_bytes());
         let mut pairs = text.split([',', ';']).filter_map(|pair| pair.split_once('='));
@@ -93,11 +102,8 @@ fn names_unlisted_host(name: &HeaderName, value: &HeaderValue, hosts: &AllowedHo
 }
 
 /// The handler makes a URL of it, so it must be no more than a name and a port.
-fn authority<'a>(
-    parts: &'a Parts,
-    remote: &RemoteEnd,
-    hosts: &'a AllowedHosts,
-) -> Result<&'a str, Status> {
+fn authority<'a>(parts: &'a Parts, remote: &RemoteEnd, edge: &'a Edge) -> Result<&'a str, Status> {
+    let hosts = &edge.options.hosts;
     let mut called = match parts.uri.authority() {
         Some(authority) => authority.as_str(),
         // HTTP/1.0 needs none.
@@ -107,11 +113,18 @@ fn authority<'a>(
     };
     if let Some(forwarded) = remote.forwarded_host(&parts.headers) {
         hosts.check(forwarded)?;
-        if hosts.stand_in_for(forwarded).is_none() {
+        if hosts.shows_name_of(forwarded) {
             called = forwarded;
         }
     }
-    let called = hosts.stand_in_for(called).unwrap_or(called);
+    // On a proxy's machine, the number of this port may belong to another server.
+    let own_port = if is_forwarded(&parts.headers) { None } else { edge.port };
+    if let Some(listed) = hosts.stand_in_for(called, own_port) {
+        if hosts.shows_name_of(called) && !matches!(split_port(called).1, Some(80 | 443)) {
+            warn_of_port(called, listed);
+        }
+        called = listed;
+    }
     let is_plain =
         called.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte));
     let is_whole =
@@ -122,4 +135,12 @@ fn authority<'a>(
             "header host must be a name or address, with a port if needed",
         )),
     }
+}
+
+/// Only once, because any client can cause it.
+fn warn_of_port(called: &str, listed: &str) {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        tracing::warn!(called, listed, "a handler sees the listed host in place of the called one; if that port is yours, add NAME:PORT to --allowed-hosts");
+    });
 }

@@ -1,22 +1,23 @@
-//! Keeps one address from taking all instances, streams or memory of an HTTP handler.
+//! Keeps one address from taking all instances, permits, streams or memory of an HTTP handler.
 //!
 //! The shares are large, because an office or a proxy that is not trusted has one address for many clients.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use crate::action::caller_link::CallerLink;
 use crate::action::stream::{Input, Messages};
 use crate::limits;
+use stead_common::budget::network_of;
 use stead_common::{InFlightPermit, Status, clock};
 use stead_registry::{HttpHandler, Service};
 
@@ -38,6 +39,8 @@ struct AddressUse {
     /// The received bytes of the uploads in hand, which the handler may keep in memory.
     upload_bytes: AtomicUsize,
     freed: Notify,
+    /// Its share of a declared `concurrency`.
+    permits: OnceLock<Semaphore>,
 }
 
 /// One request's access to the share of its address.
@@ -71,15 +74,8 @@ impl AddressShares {
         service: &Arc<Service>,
         address: IpAddr,
     ) -> Result<Arc<AddressShare>, Status> {
-        let network = match address {
-            IpAddr::V4(_) => address,
-            // A machine can use any address of its /64.
-            IpAddr::V6(address) => {
-                Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into()
-            }
-        };
         let handler = service.handler().map_or(0, |handler| Arc::as_ptr(handler).addr());
-        let key = (handler, network);
+        let key = (handler, network_of(address));
         let mut table = self.0.lock();
         let (requests, used) = table.entry(key).or_default();
         if *requests >= limits::ACTION_CALLS_MAX {
@@ -115,6 +111,19 @@ impl AddressShare {
         Ok(AddressTurn(self))
     }
 
+    /// Waits for the right to ask for a permit. A flood waits here, so other addresses pass it in the limiter's queue.
+    pub(super) async fn permit_place(&self, concurrency: u32) -> Option<SemaphorePermit<'_>> {
+        let permits = self.used.permits.get_or_init(|| Semaphore::new(permits_max(concurrency)));
+        permits.acquire().await.ok()
+    }
+
+    /// Whether another address waits while this one has all permits, as it may of one or two.
+    pub(super) fn blocks_others(&self, concurrency: u32) -> bool {
+        let is_other = |key: &AddressKey| key.0 == self.key.0 && key.1 != self.key.1;
+        permits_max(concurrency) == concurrency as usize
+            && self.shares.0.lock().keys().any(is_other)
+    }
+
     /// A stream also keeps a permit of the declared `concurrency`.
     pub(super) fn stream_place(
         self: &Arc<Self>,
@@ -130,8 +139,12 @@ impl AddressShare {
             )));
         }
         self.check_memory()?;
-        let usable = concurrency.map_or(most, |permits| most.min(permits as usize));
-        if !count_up_to(&self.used.streams, part(usable, limits::ADDRESS_STREAMS_PERCENT)) {
+        let mut streams_max = part(most, limits::ADDRESS_STREAMS_PERCENT);
+        if let Some(concurrency) = concurrency {
+            // One permit is left for the address's other requests.
+            streams_max = streams_max.min(permits_max(concurrency).saturating_sub(1)).max(1);
+        }
+        if !count_up_to(&self.used.streams, streams_max) {
             return Err(used_up("streams"));
         }
         Ok(HandlerStreamPlace { share: self.clone(), _of_handler: of_handler })
@@ -205,6 +218,12 @@ impl Drop for HandlerStreamPlace {
 /// False if the count is at its limit.
 fn count_up_to(count: &AtomicUsize, most: usize) -> bool {
     count.fetch_update(SeqCst, SeqCst, |count| (count < most).then_some(count + 1)).is_ok()
+}
+
+/// Two if there are two, so that a client's stream does not block its other requests.
+fn permits_max(concurrency: u32) -> usize {
+    let all = concurrency as usize;
+    part(all, limits::ADDRESS_REQUESTS_PERCENT).max(all.min(2))
 }
 
 fn part(whole: usize, percent: usize) -> usize {

@@ -16,7 +16,7 @@ use http::header::CONTENT_LENGTH;
 use http::{Response, StatusCode};
 use prost::Message as _;
 use stead_proto::web::v1::HandlerResponse;
-use tokio::sync::oneshot;
+use tokio::sync::{SemaphorePermit, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::action::address_share::{AddressShare, AddressTurn, CountedUpload, HandlerStreamPlace};
@@ -25,7 +25,7 @@ use crate::action::stream::{Answers, Input, Output, channel};
 use crate::action::{Actions, response_head};
 use crate::limits;
 use crate::request::Request;
-use stead_common::telemetry::Gauged;
+use stead_common::telemetry::{Gauged, LimitLabels};
 use stead_common::{Code, Status, clock};
 use stead_registry::HttpHandler;
 use stead_wasm::Failure;
@@ -134,6 +134,29 @@ impl Actions {
             response
         })
     }
+
+    /// Waits and refuses as the limiter would. None if the handler declares no `concurrency` for all of its requests.
+    async fn permit_place<'a>(
+        &self,
+        share: &'a AddressShare,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Option<SemaphorePermit<'a>>, Status> {
+        let Some(limit) = &request.method.limit else { return Ok(None) };
+        let declared = &limit.declared;
+        let (Some(concurrency), "") = (declared.concurrency, declared.by.as_str()) else {
+            return Ok(None);
+        };
+        let wait = limits::LIMIT_WAIT_MAX.min(timeout / 2);
+        tokio::time::timeout(wait, share.permit_place(concurrency)).await.map_err(|_| {
+            let name = &declared.name;
+            self.inner.metrics.limit_deferred.get_or_create(&LimitLabels { limit: name.clone() }).inc();
+            let sentence = format!(
+                "{name} is at its limit ({declared}), of which one address gets a share; the call was not run, so try again later"
+            );
+            Status::wait(sentence, limits::LIMIT_RETRY_MIN)
+        })
+    }
 }
 
 impl HandlerCall {
@@ -209,15 +232,17 @@ impl HandlerCall {
         self.release = Some(release);
         let timeout = self.handler.timeout;
         let is_limited = request.method.limit.is_some() && !self.visit.is_preflight;
+        let share = self.share.clone();
         self.running = Some(stead_common::spawn(async move {
             let _turn = turn;
             let work = async {
                 let _permit = if is_limited {
                     // The wait follows from the deadline, and that of a stream would outlast the timeout.
                     let deadline = std::mem::replace(&mut request.deadline, clock::now() + timeout);
+                    let place = actions.permit_place(&share, &named, timeout).await?;
                     let permit = actions.permit(&request).await?;
                     request.deadline = deadline;
-                    permit
+                    Some((permit, place))
                 } else {
                     None
                 };
@@ -244,13 +269,19 @@ impl HandlerCall {
     /// Streams get only a part of the pool, so that slow clients leave instances to the others. A short response needs no
     /// place, because its handler ends without the client.
     async fn take_place(&mut self) -> Result<(), Status> {
-        let until = clock::now() + limits::HANDLER_STREAM_WAIT_MAX;
+        let began = clock::now();
         let limit = self.request.method.limit.as_ref();
         let concurrency = limit.and_then(|limit| limit.declared.concurrency);
         while self.place.is_none() && !self.has_ended() {
+            let waited = clock::now() - began;
+            let must_yield = waited >= limits::HANDLER_STREAM_YIELDS_AFTER
+                && self.running.is_some()
+                && concurrency.is_some_and(|concurrency| self.share.blocks_others(concurrency));
             match self.share.stream_place(&self.handler, concurrency) {
                 Ok(place) => self.place = Some(place),
-                Err(status) if clock::now() >= until => return Err(status),
+                Err(status) if must_yield || waited >= limits::HANDLER_STREAM_WAIT_MAX => {
+                    return Err(status);
+                }
                 Err(_) => tokio::time::sleep(limits::HANDLER_STREAM_TRIED_EVERY).await,
             }
         }
@@ -344,7 +375,11 @@ impl HandlerCall {
         let until = clock::now() + limits::HANDLER_STREAM_END_WAIT_MAX;
         loop {
             let piece = clock::until(until, pin!(self.next_piece())).await;
-            let piece = piece.transpose()?.flatten().unwrap_or_default();
+            let Some(piece) = piece else {
+                self.report_late_bytes();
+                return Ok(());
+            };
+            let piece = piece?.unwrap_or_default();
             if !piece.body.is_empty() {
                 return Err(self.wrong_length("longer"));
             }
@@ -352,6 +387,20 @@ impl HandlerCall {
                 return Ok(());
             }
         }
+    }
+
+    /// The client gets its response as complete, so only the log can tell of further bytes. The task ends with the handler.
+    fn report_late_bytes(&mut self) {
+        let (Some(pieces), Some(running)) = (self.pieces.take(), self.running.take()) else {
+            return;
+        };
+        let request = self.request.clone();
+        stead_common::spawn(async move {
+            if has_further_bytes(pieces, running).await {
+                let text = "the body of the response is longer than its content-length, and the client has got it without the rest; correct or remove that header\n";
+                request.add_output("", Some(text.to_owned()));
+            }
+        });
     }
 
     async fn next_bytes(&mut self) -> Result<Bytes, Status> {
@@ -408,4 +457,16 @@ impl Drop for HandlerCall {
             _ = release.send(HandlerRelease { time_left, _pieces, _place: self.place.take() });
         }
     }
+}
+
+async fn has_further_bytes(mut pieces: Answers, running: JoinHandle<HandlerEnd>) -> bool {
+    let has_bytes =
+        |piece: Bytes| HandlerResponse::decode(piece).is_ok_and(|piece| !piece.body.is_empty());
+    while let Some(piece) = poll_fn(|cx| pieces.poll_next(cx)).await {
+        if has_bytes(piece) {
+            return true;
+        }
+    }
+    let Ok(Ok(Some(last))) = running.await else { return false };
+    has_bytes(last)
 }

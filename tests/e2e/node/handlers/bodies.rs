@@ -1,9 +1,9 @@
 //! Bodies that stream, and those that are too large, too slow or broken.
 
-use std::io;
+use std::io::{self, Write as _};
 
 use bytes::Bytes;
-use futures_util::future::{join, join_all};
+use futures_util::future::{join, join_all, select_all};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
 use stead_common::testing::PATIENCE;
@@ -186,4 +186,68 @@ async fn one_address_leaves_streams_to_the_others() {
     };
     has(&refused.refused(503, "unavailable"), "whole share");
     assert_eq!(open("192.0.2.1").await.0.status(), 200);
+}
+
+#[tokio::test]
+async fn a_flood_from_one_address_leaves_a_permit_to_the_others() {
+    let host = Options::default().argument("--trusted-proxies=127.0.0.1").start().await;
+    host.deploy("interop").await;
+    let other = [("x-forwarded-for", "192.0.2.2")];
+    let [site, _] = sites_at(&host, "/web/trio");
+    let flood = (0..3).map(|_| Box::pin(site.get("/outlast?flood")));
+    let (first, _, _running) = select_all(flood).await;
+    has(&first.refused(429, "resource_exhausted"), "one address gets a share");
+    assert_eq!(site.send("GET /", &other, "").await.status, 200);
+
+    // One address may have both of two permits, but its second stream gives way.
+    let [site, _] = sites_at(&host, "/web/pair");
+    let _held = site.open("GET /outlast-streaming?held", &[], Body::default()).await;
+    let (excess, passed) = join(site.get("/outlast-streaming?excess"), async {
+        is_written(&host, "excess-before").await;
+        tokio::time::timeout(std::time::Duration::from_secs(4), site.send("GET /", &other, ""))
+            .await
+    })
+    .await;
+    assert_eq!(excess.status, 503);
+    assert_eq!(passed.expect("a permit before the stream's wait ends").status, 200);
+}
+
+#[tokio::test]
+async fn a_stream_is_compressed_without_waiting_for_its_next_piece() {
+    let host = Host::with_guest("interop").await;
+    for site in sites_at(&host, "/web") {
+        for last in ["crash".to_owned(), "row ".repeat(50_000)] {
+            let (send, body) = upload();
+            let response = site.open("POST /echo", &[("accept-encoding", "gzip")], body).await;
+            assert_eq!(response.headers()["content-encoding"], "gzip");
+            assert_eq!(response.headers()["vary"], "accept-encoding");
+            let mut echoed = response.into_body();
+            let mut page = flate2::write::GzDecoder::new(Vec::new());
+            send("shell");
+            while page.get_ref() != b"shell" {
+                page.write_all(&next(&mut echoed).await).expect("gzip");
+                page.flush().expect("gzip");
+            }
+            send(&last);
+            drop(send);
+            let rest = echoed.collect().await;
+            assert_eq!(rest.is_err(), last == "crash");
+            if let Ok(rest) = rest {
+                page.write_all(&rest.to_bytes()).expect("gzip");
+                assert!(page.finish().expect("its end") == format!("shell{last}").as_bytes());
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn bytes_after_a_response_that_looked_complete_are_logged() {
+    let host = Host::with_guest("interop").await;
+    let [_, site] = sites_at(&host, "/web");
+    let (send, body) = upload();
+    assert_eq!(whole(site.open("POST /belated", &[], body).await).await.text(), "four");
+    send("more");
+    drop(send);
+    let is_logged = async || host.stead(&["logs"]).await.ok().stdout.contains("without the rest");
+    becomes("the line in the log", true, is_logged).await;
 }

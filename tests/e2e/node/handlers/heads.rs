@@ -138,20 +138,30 @@ async fn methods_keep_their_routes_and_errors_beside_a_handler_of_all_paths() {
 #[tokio::test]
 async fn a_handler_sees_only_listed_hosts() {
     let options = Options::default().argument("--trusted-proxies=127.0.0.1");
-    let host = options.argument("--allowed-hosts=a.example,b.example").start().await;
+    let host = options
+        .argument("--allowed-hosts=a.example,b.example,b.example:8443,c.example:81")
+        .start()
+        .await;
     host.deploy("interop").await;
     for (called, forwarded, wanted) in [
         ("localhost", "b.example:8443", "b.example:8443"),
+        ("b.example:6666", "b.example:6666", "b.example"),
+        ("localhost", "a.example:8443", "a.example"),
+        ("localhost", "c.example", "c.example:81"),
         ("b.example", "203.0.113.9", "b.example"),
         ("203.0.113.9", "203.0.113.9", "a.example"),
         ("intranet", "[b.example]", "a.example"),
     ] {
         let client =
             host.services.with_header("host", called).with_header("x-forwarded-host", forwarded);
+        let client = client.with_header("x-forwarded-port", "6666");
         let seen = client.with_header("forwarded", "host=203.0.113.9").get("/web").await.text();
         has(&seen, &format!("GET http://{wanted}/web"));
-        assert!(!seen.contains("203.0.113.9"), "{seen}");
+        assert!(!seen.contains("203.0.113.9") && !seen.contains("6666"), "{seen}");
     }
+    let direct = host.services.address().replace("127.0.0.1", "a.example");
+    let seen = host.services.with_header("host", &direct).get("/web").await.text();
+    has(&seen, &format!("GET http://{direct}/web"));
 }
 
 #[tokio::test]
@@ -170,6 +180,14 @@ async fn a_preflight_that_does_work_is_counted() {
             assert_eq!(response.status, status, "{work}");
         }
     }
+    // This route only computes. Its result stays with the host, and a verdict in its status counts.
+    let preflight = [("origin", "https://app.example"), ("access-control-request-method", "PUT")];
+    for (told, status) in [(200, 200), (200, 200), (401, 401), (200, 429)] {
+        let response = site.send(&format!("OPTIONS /computing?{told}"), &preflight, "").await;
+        assert_eq!((response.status.as_u16(), response.header("x-result")), (status, None));
+        assert_ne!(response.text(), "42");
+    }
+    assert_eq!(site.get("/computing?200").await.text(), "42");
 }
 
 #[tokio::test]

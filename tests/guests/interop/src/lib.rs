@@ -116,6 +116,7 @@ stead_sdk::export! {
     http Site, prefix = "/web/hasty", name = "Hasty", timeout_ms = 1;
     http Site, prefix = "/web/brief", name = "Brief", timeout_ms = 1_000, user_claim = "user";
     http Site, prefix = "/web/pair", name = "Pair", concurrency = 2;
+    http Site, prefix = "/web/trio", name = "Trio", concurrency = 3, timeout_ms = 4_000;
     http Site, prefix = "/web/rare", name = "Rare", rate_per_address = "1/h";
 }
 

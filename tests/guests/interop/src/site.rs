@@ -76,6 +76,21 @@ impl Handler for Site {
                     Ok(sender.send("more")?)
                 })
             }
+            "computing" => {
+                response = response
+                    .status(&*query)
+                    .header("access-control-allow-origin", "*")
+                    .header("access-control-allow-methods", "POST")
+                    .header("x-result", "42");
+                "42".into()
+            }
+            "belated" => {
+                response = response.header("content-length", "4");
+                ResponseBody::stream(move |_, sender| {
+                    sender.send("four")?;
+                    Ok(sender.send(body.bytes()?)?)
+                })
+            }
             "count" => body.bytes()?.len().to_string().into(),
             "large" => "x".repeat(query.parse().expect("a number")).into(),
             "echo" => ResponseBody::stream(move |_, sender| {
