@@ -47,6 +47,9 @@ pub async fn run(args: BuildArgs, sdks: &Sdks, out: &Printer) -> Result<(), Fail
     let options = BuildOptions { out: args.out, features: args.features, messages };
     let path = component(&project, &options, &|step| out.say(step)).await?;
     let file = ModuleFile::read(&path)?;
+    for warning in static_folder::build_warnings(&file.bytes) {
+        out.warn(&warning);
+    }
     if !args.no_check {
         check::load(&check::caching_engine()?, &file).await?;
     }

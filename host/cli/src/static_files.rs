@@ -1,5 +1,7 @@
 //! Packs the static folder of a project into a section of its module.
 
+mod private;
+
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
 use std::io::Write as _;
@@ -14,6 +16,7 @@ use crate::limits::STATIC_GZIP_SAVES_BYTES_MIN;
 use crate::project::Project;
 use crate::project_file::{PROJECT_FILE, ProjectFile, StaticSection};
 use crate::units;
+use private::PrivateFiles;
 use stead_common::names;
 use stead_registry::static_folder::{self, PackedFile};
 
@@ -35,8 +38,14 @@ fn pack(project: &Path, declared: &StaticSection, out: &Path) -> anyhow::Result<
         !out.ancestors().any(|dir| fs::canonicalize(dir).is_ok_and(|dir| dir == root)),
         "the module is written there, and the next build would publish it; choose another folder, or another --out"
     );
-    let listing = list(&root)?;
-    ensure!(!listing.is_empty(), "it has no files to serve; build the front end first");
+    let mut private = PrivateFiles::default();
+    let mut listing = walk(&root, &mut private)?;
+    private.remove_from(&root, &mut listing)?;
+    let warnings = private.into_warnings();
+    if listing.is_empty() {
+        let reasons: String = warnings.iter().flat_map(|line| ["\n  ", line.as_str()]).collect();
+        bail!("it has no files to serve; build the front end first{reasons}");
+    }
     let paths = || listing.keys().map(String::as_str);
     if let Some(page) = declared.fallback.as_ref().filter(|page| !listing.contains_key(*page)) {
         bail!(names::unknown(
@@ -63,7 +72,12 @@ fn pack(project: &Path, declared: &StaticSection, out: &Path) -> anyhow::Result<
             path,
         });
     }
-    Ok(static_folder::section(declared.prefix.as_str(), declared.fallback.as_deref(), files))
+    Ok(static_folder::section_with_warnings(
+        declared.prefix.as_str(),
+        declared.fallback.as_deref(),
+        files,
+        &warnings,
+    ))
 }
 
 /// The real path of the folder. Refuses one that would publish source code.
@@ -82,8 +96,13 @@ pub fn root(project: &Path, folder: &Path) -> anyhow::Result<PathBuf> {
     Ok(root)
 }
 
-/// Leaves out what is hidden, and refuses all else that cannot be served.
+/// The files to watch for changes. It reads none of them.
 pub fn list(root: &Path) -> anyhow::Result<FolderListing> {
+    walk(root, &mut PrivateFiles::default())
+}
+
+/// Leaves out what is hidden, and refuses all else that cannot be served.
+fn walk(root: &Path, private: &mut PrivateFiles) -> anyhow::Result<FolderListing> {
     let mut listing = FolderListing::new();
     let mut folders = vec![(String::new(), root.to_owned())];
     // Folders count too, because links can make endlessly many.
@@ -95,6 +114,7 @@ pub fn list(root: &Path) -> anyhow::Result<FolderListing> {
             let name = entry.file_name();
             let path = format!("{above}{}", static_folder::composed(&name.to_string_lossy()));
             if static_folder::is_hidden(&path) {
+                private.note_hidden(path);
                 continue;
             }
             ensure!(name.to_str().is_some(), "the name of {path:?} is not UTF-8; rename it");

@@ -3,7 +3,9 @@
 //! No request for one of them reaches a file system.
 
 mod media_types;
+mod other_hosts;
 mod section;
+mod warnings;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -22,7 +24,9 @@ use stead_common::{Digest, text};
 use stead_wasm::{Component, Engine};
 
 pub use media_types::{is_asset, is_compressed};
-pub use section::{PackedFile, has_section, section, without_section};
+pub use other_hosts::ForeignFile;
+pub use section::{PackedFile, has_section, section, section_with_warnings, without_section};
+pub use warnings::build_warnings;
 
 pub struct StaticFolder {
     pub prefix: PathPrefix,
@@ -31,6 +35,7 @@ pub struct StaticFolder {
     /// The size of all files, without compression.
     bytes: usize,
     files: HashMap<String, StaticFile>,
+    build_warnings: Vec<String>,
 }
 
 pub struct StaticFile {
@@ -76,9 +81,15 @@ impl StaticFolder {
 
     /// Any program may have written the section. Files are copied, so that the module need not stay in memory.
     fn read(mut content: &[u8]) -> Result<Self, String> {
-        let FolderHead { prefix, fallback } = section::next(&mut content)?;
+        let FolderHead { prefix, fallback, warnings } = section::next(&mut content)?;
         let prefix = PathPrefix::parse(&prefix)?;
-        let mut folder = Self { prefix, fallback, bytes: 0, files: HashMap::new() };
+        let mut folder = Self {
+            prefix,
+            fallback,
+            bytes: 0,
+            files: HashMap::new(),
+            build_warnings: warnings::bounded(warnings.lines()),
+        };
         while !content.is_empty() {
             folder.add(section::next(&mut content)?)?;
         }

@@ -86,6 +86,7 @@ async fn a_path_finds_its_file_and_nothing_hidden_or_outside() {
         site.write(file, "hunter2");
     }
     site.write("dist/latin1.html", b"caf\xe9");
+    site.write("dist/v1.2/about.html", "about");
     site.write("dist/carts/ada", "a file");
     symlink("guide", site.path("dist/latest")).expect("a link");
     let host = site.deployed().await;
@@ -107,6 +108,11 @@ async fn a_path_finds_its_file_and_nothing_hidden_or_outside() {
     let posted = client.send(Method::POST, "/app.mjs", "text/plain", "").await;
     assert_eq!((posted.status.as_u16(), posted.header("allow")), (405, Some("GET, HEAD")));
 
+    assert_eq!(get(client, "/v1.2/about", &[PAGE]).await.text(), "about");
+    assert_eq!(client.get("/v1.2/about/?a").await.header("location"), Some("/v1.2/about?a"));
+    for navigation in [("sec-fetch-mode", "navigate"), ("upgrade-insecure-requests", "1")] {
+        assert_eq!(get(client, "/repos/next.js", &[PAGE, navigation]).await.text(), "home");
+    }
     for path in ["/articles/42", "/users/ada.lovelace", "//guide", "/guide%2Findex.html", "/%ff"] {
         assert_eq!(get(client, path, &[PAGE]).await.text(), "home", "{path}");
         assert_eq!(get(client, path, &[("accept", "*/*")]).await.status, 404, "{path}");
@@ -250,6 +256,63 @@ async fn a_folder_that_cannot_be_served_fails_the_build_with_the_reason() {
         refused(&build().await, reason);
     }
     assert!(module() == before, "a failed build changes nothing");
+}
+
+#[tokio::test]
+async fn files_that_visitors_will_not_get_are_named() {
+    let site = Site::new("immutable = ['assets']");
+    let private = [
+        ("_worker.js/chunks/a.mjs", "_worker.js"),
+        ("_worker.js.map", "_worker.js.map"),
+        ("_headers", "_headers"),
+        ("assets/.pnpm-1.js", "assets/.pnpm-1.js"),
+        ("assets/a.map", "assets/a.map"),
+        ("drafts/a/b.html", "drafts/a"),
+        ("functions/api/pay.ts", "functions"),
+        ("mail.php", "mail.php"),
+        ("server/entry.mjs", "server"),
+    ];
+    for (file, _) in private {
+        site.write(&format!("dist/{file}"), "onRequest hunter2");
+    }
+    let public =
+        ["assets/logo.svg", "assets/worker.js", "docs/server/index.js", "a.php/index.html"];
+    for file in public {
+        site.write(&format!("dist/{file}"), "old");
+    }
+    site.write("dist/.assetsignore", "# private\r\n**/*.map\r\ndrafts/**\r\n[ab].txt");
+    symlink("mail.php", site.path("dist/alias")).expect("a link");
+    let host = Host::start().await;
+    let built = stead(&["build", "--no-check", site.dir()]).await.ok().stderr;
+    let module = format!("{}/.stead/site.wasm", site.dir());
+    assert_eq!(memchr::memmem::find(&fs::read(&module).expect("a module"), b"hunter2"), None);
+    for said in [built, host.stead(&["deploy", &module]).await.ok().stderr] {
+        for name in private.map(|(_, name)| name).iter().chain(&["alias", "[ab].txt"]) {
+            assert!(said.contains(&format!("{name:?}")), "{name}: {said}");
+        }
+    }
+    for file in public {
+        assert_eq!(host.services.get(&format!("/{file}")).await.text(), "old");
+    }
+
+    site.write("dist/assets/logo.svg", "new");
+    site.write("dist/index.html", "new");
+    for command in [&["deploy", site.dir()][..], &["rollback"]] {
+        let said = host.stead(command).await.ok().stderr;
+        assert!(said.contains("logo.svg") && said.matches("immutable").count() == 1, "{said}");
+    }
+}
+
+#[tokio::test]
+async fn an_application_describes_itself_in_place_of_the_host() {
+    let site = Site::new("");
+    site.write("dist/openapi.json", "{}");
+    let host = site.deployed().await;
+    let own = host.services.get("/openapi.json").await;
+    assert_eq!(own.text(), "{}");
+    let known = ("if-none-match", own.header("etag").expect("an ETag"));
+    assert_eq!(get(&host.services, "/openapi.json", &[known]).await.status, 304);
+    assert!(host.services.get("/openapi.json?host").await.ok()["paths"].is_object());
 }
 
 fn packed(path: &str) -> PackedFile {

@@ -100,6 +100,7 @@ pub async fn check_deploy(
     let after: Vec<_> = staying.iter().map(|it| &***it).chain(modules.iter().copied()).collect();
     found.breaks.extend(compatibility::changed_reach(&serving(current), &after));
     warnings.extend(compatibility::covered_paths(&serving(current), &after));
+    warnings.extend(of_static_files(current, &modules));
     let stay = staying.iter().map(|it| (&***it, current.grants.of(&it.module.digest)));
     let come = modules.iter().map(|it| (*it, request.granted(&it.module.digest).clone()));
     found.breaks.extend(topics::changed_groups(with_grants(current), stay.chain(come)));
@@ -164,6 +165,7 @@ pub async fn check_rollback(
     allowed.check(misread)?;
     changed.extend(compatibility::changed_reach(&serving(current), &serving(next)));
     warnings.extend(changed.iter().map(Break::to_string));
+    warnings.extend(of_static_files(current, &serving(next)));
     warnings.extend(deleted_secrets(journal, next).await?);
     warnings.sort();
     warnings.dedup();
@@ -190,6 +192,12 @@ async fn changed_in_between(
         breaks.extend(compatibility::changed_on_return(&earlier, &live, &Schema::of(&new.module)));
     }
     Ok(breaks)
+}
+
+fn of_static_files(current: &LoadedRevision, new: &[&LoadedModule]) -> Vec<String> {
+    let live: Vec<_> = current.loaded().filter_map(|old| old.module.files.as_deref()).collect();
+    let folders = new.iter().filter_map(|new| new.module.files.as_deref());
+    folders.flat_map(|folder| folder.warnings(&live)).collect()
 }
 
 async fn deleted_secrets(

@@ -18,6 +18,9 @@ pub struct FolderHead {
     pub prefix: String,
     #[prost(string, optional, tag = "2")]
     pub fallback: Option<String>,
+    /// The build's warnings, one a line. A deploy repeats them, because the build may have run elsewhere.
+    #[prost(string, tag = "3")]
+    pub warnings: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -36,7 +39,20 @@ pub struct PackedFile {
 
 /// The bytes to append to a module.
 pub fn section(prefix: &str, fallback: Option<&str>, files: Vec<PackedFile>) -> Vec<u8> {
-    let head = FolderHead { prefix: prefix.into(), fallback: fallback.map(str::to_owned) };
+    section_with_warnings(prefix, fallback, files, &[])
+}
+
+pub fn section_with_warnings(
+    prefix: &str,
+    fallback: Option<&str>,
+    files: Vec<PackedFile>,
+    warnings: &[String],
+) -> Vec<u8> {
+    let head = FolderHead {
+        prefix: prefix.into(),
+        fallback: fallback.map(str::to_owned),
+        warnings: warnings.join("\n"),
+    };
     let mut content = [&[NAME.len() as u8], NAME, &head.encode_length_delimited_to_vec()].concat();
     for file in files {
         content.extend(file.encode_length_delimited_to_vec());
