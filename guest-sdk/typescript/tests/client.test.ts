@@ -35,7 +35,7 @@ function inTurn(...script: Respond[]): Respond {
 async function serve(method: Respond, document: Respond, options: ClientOptions = {}, health = ok): Promise<{ client: Client; attempts: IncomingMessage[] }> {
   const attempts: IncomingMessage[] = [];
   const server = createServer((request, response) => {
-    if (request.url === "/openapi.json") return document(response, request);
+    if (request.url === "/openapi.json?host") return document(response, request);
     if (request.url === "/grpc.health.v1.Health/Check") return health(response, request);
     attempts.push(request);
     method(response, request);

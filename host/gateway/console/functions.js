@@ -43,7 +43,7 @@ export function Functions({ node }) {
   const matches = (service) =>
     [service.name, service.moduleName, ...service.methods.map((method) => method.name)].some((name) => name.toLowerCase().includes(wanted));
   return html`<${Head} title="Functions">
-      ${node?.openapiUrl && html`<p class="quiet"><a href=${reachable(node.openapiUrl)}>OpenAPI</a></p>`}
+      ${node?.openapiUrl && html`<p class="quiet"><a href=${reachable(node.openapiUrl) + "?host"}>OpenAPI</a></p>`}
     <//>
     <${Loaded} ...${services}>${({ services, brokenModules }) => {
       if (!services.length && !brokenModules.length) return html`<${NothingDeployed} />`;

@@ -81,7 +81,7 @@ export class RepeatableMethods {
   }
 
   private async fetch(signal: AbortSignal): Promise<Paths> {
-    const response = await fetch(`${this.url}/openapi.json`, { signal, cache: "no-cache" });
+    const response = await fetch(`${this.url}/openapi.json?host`, { signal, cache: "no-cache" });
     const text = await response.text();
     if (response.headers.has("stead-error") && response.status < 500 && response.status !== 429) return {};
     if (!response.ok || !text.includes('"x-stead-repeatable"')) throw new Error("this is not the host's document");

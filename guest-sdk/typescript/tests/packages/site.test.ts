@@ -122,6 +122,19 @@ test("a fetched response is passed on without the encoding that fetch has undone
   expect(await (await host.fetch(`/proxy?url=${origin}`)).text()).toBe("kettle");
 });
 
+test("a fetched length stays only with the fetched body", async () => {
+  for (const [path, text, length] of [["rewritten", "aa", null], ["proxy", "a", "1"]]) {
+    void nextRequest().then((response) => response.end("a"));
+    const response = await host.fetch(`/${path}?url=${origin}`);
+    expect([await response.text(), response.headers.get("content-length")]).toEqual([text, length]);
+  }
+});
+
+test("the app's /openapi.json wins if it has one", async () => {
+  expect(await (await host.fetch("/openapi.json")).json()).toEqual({ info: "own" });
+  for (const query of ["host", "fail=1"]) expect(await (await host.fetch(`/openapi.json?${query}`)).json()).toHaveProperty("paths");
+});
+
 test("crashes and stacks say what has happened, and where", async () => {
   expect([(await host.fetch("/object")).status, (await host.fetch("/text")).status]).toEqual([500, 500]);
   await logged("Uncaught { status: 422 }");

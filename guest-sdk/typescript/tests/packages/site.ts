@@ -66,6 +66,14 @@ app.post("/upload", async (c) => c.body(await ((await c.req.parseBody())["file"]
 
 app.post("/echo", (c) => new Response(c.req.raw.body));
 
+app.get("/openapi.json", (c) => c.json({ info: "own" }, c.req.query("fail") ? 404 : 200));
+
+app.get("/rewritten", async (c) => {
+  const response = await fetch(c.req.query("url")!);
+  const doubled = new TransformStream<Uint8Array, Uint8Array>({ transform: (bytes, out) => out.enqueue(Uint8Array.of(...bytes, ...bytes)) });
+  return new Response(response.body!.pipeThrough(doubled), response);
+});
+
 app.get("/proxy", async (c) => {
   const response = await fetch(c.req.query("url")!, { headers: { "accept-encoding": "gzip" } });
   // Middleware such as `etag` reads a clone.

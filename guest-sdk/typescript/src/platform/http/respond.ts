@@ -6,6 +6,7 @@ import { type Answer, type Command, NONE } from "../../contract.js";
 import type { Loop } from "../../loop.js";
 import { Task } from "../../loop/task.js";
 import { DECODED } from "../web/decoded.js";
+import { forgetLengths, isLengthOfOther } from "../web/lengths.js";
 import { NULL_BODY } from "../web/statuses.js";
 import { HttpContext } from "./context.js";
 import { sendEffects } from "./effects.js";
@@ -32,6 +33,7 @@ const reads = new WeakMap<Loop, Task>();
 export async function respond(app: App, context: HttpContext, { payload }: Command, running: Loop): Promise<Answer> {
   const head = HandlerRequest.decode(payload);
   const { method } = head;
+  forgetLengths();
   (context as { clientAddress: string }).clientAddress = head.clientAddress;
   const received = method === "GET" || method === "HEAD" ? undefined : head.more ? bodyOf(head.body, running) : head.body;
   const request = requestOf(method, `${head.scheme}://${head.authority}${head.target}`, payload, received, running);
@@ -54,7 +56,9 @@ export async function respond(app: App, context: HttpContext, { payload }: Comma
       await send({ status, headers: [...without(headers, "content-length"), headerOf("content-length", `${body.length}`)], more: hasBody });
       if (hasBody) await sendBytes(send, body, false);
     } else {
-      const sent = DECODED.has(body) ? without(headers, "content-length", "content-encoding") : headers;
+      let sent = DECODED.has(body) ? without(headers, "content-length", "content-encoding") : headers;
+      // A range states its length in `content-range` too.
+      if (status !== 206 && isLengthOfOther(response.headers.get("content-length"), body)) sent = without(sent, "content-length");
       await sendStream(send, { status, headers: sent, more: method !== "HEAD" && !NULL_BODY.includes(status) }, body, running.signal);
     }
     return NONE;

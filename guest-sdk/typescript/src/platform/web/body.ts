@@ -4,6 +4,7 @@ import { utf8 } from "#codec";
 import { engine } from "../../guest/engine.js";
 import { Blob, contentsOf } from "./blob.js";
 import { DECODED } from "./decoded.js";
+import { noteLength } from "./lengths.js";
 import type { Fields } from "./fields.js";
 import { FormData, formWith } from "./form-data.js";
 import type { Headers } from "./headers.js";
@@ -149,7 +150,9 @@ export class Body {
   }
 
   get body(): Stream | null {
-    return this.#message.content?.stream ?? null;
+    const stream = this.#message.content?.stream ?? null;
+    noteLength(this.#message.headers.get("content-length"), stream);
+    return stream;
   }
 
   get bodyUsed(): boolean {

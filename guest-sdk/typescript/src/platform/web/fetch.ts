@@ -8,6 +8,7 @@ import { loop } from "../../loop.js";
 import { Content } from "./body.js";
 import { exchange } from "./exchange.js";
 import { freeze, type Headers } from "./headers.js";
+import { noteLength } from "./lengths.js";
 import { Request, stateOf } from "./request.js";
 import { type Response, responseWith } from "./response.js";
 
@@ -21,5 +22,6 @@ async function fetched(input: unknown, init: RequestInit | undefined): Promise<R
   const request = new Request(input, init);
   const { content, followed: signal } = stateOf(request);
   const { body, headers, ...head } = await exchange({ request, signal, body: content && (content.bytes ?? content.stream) } as never);
+  noteLength(headers.get("content-length"), body);
   return responseWith({ ...head, type: "basic", headers: freeze(headers as unknown as Headers), content: body && new Content(body as Uint8Array) });
 }
