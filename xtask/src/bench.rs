@@ -33,6 +33,9 @@ pub struct BenchArgs {
     /// Compare a Hono route with workerd, and static files with bare hyper, instead
     #[arg(long, group = "part")]
     web: bool,
+    /// Compare a room of 1,000 connections with workerd instead
+    #[arg(long, group = "part")]
+    rooms: bool,
     /// Measure edits of TypeScript under `stead dev` instead
     #[arg(long, group = "part")]
     edits: bool,
@@ -92,7 +95,7 @@ pub struct BenchArgs {
     #[arg(long, conflicts_with = "simulate")]
     pgo: bool,
     /// Page whose table is replaced [default: docs/reference/benchmarks.md for commands, --peers,
-    /// --compute, --sizing, --atomic, --web, --edits, --nodes and --languages;
+    /// --compute, --sizing, --atomic, --web, --rooms, --edits, --nodes and --languages;
     /// else docs/internals/measurements.md]
     #[arg(long)]
     out: Option<PathBuf>,
@@ -159,6 +162,9 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         typescript::install()?;
         guests::build(&stead, &["shopping-cart-ts"])?;
         install_peers()?;
+    } else if args.rooms {
+        typescript::install()?;
+        install_peers()?;
     } else if args.shop || args.edits {
         typescript::install()?;
     } else if args.checks {
@@ -189,6 +195,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--sizing", args.sizing),
             ("--atomic", args.atomic),
             ("--web", args.web),
+            ("--rooms", args.rooms),
             ("--edits", args.edits),
             ("--shop", args.shop),
             ("--growth", args.growth),

@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import { stop } from "./processes.mjs";
 
 const ON_POSTGRES = ["pg", "pekko"];
-const OTHERS = ["workerd", "hono", "restate", "compute", "compute-python"];
+const OTHERS = ["workerd", "hono", "room", "restate", "compute", "compute-python"];
 
 const [name, dataDir, postgresUrl] = process.argv.slice(2);
 if (!dataDir || !(postgresUrl ? ON_POSTGRES : OTHERS).includes(name)) {

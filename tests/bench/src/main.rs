@@ -27,6 +27,7 @@ mod peers;
 mod process;
 mod queries;
 mod report;
+mod rooms;
 mod shop;
 mod simulate;
 mod sizing;
@@ -64,6 +65,9 @@ struct Arguments {
     /// Compare a Hono route with workerd, and static files with bare hyper, instead
     #[arg(long)]
     web: bool,
+    /// Compare a room of 1,000 connections with workerd instead
+    #[arg(long)]
+    rooms: bool,
     /// Measure edits of TypeScript under `stead dev` instead
     #[arg(long)]
     edits: bool,
@@ -269,6 +273,7 @@ async fn measure(
     }
     let (results, name) = match arguments {
         Arguments { web: true, .. } => (web::all(settings).await?, Some("web")),
+        Arguments { rooms: true, .. } => (rooms::all(settings).await?, Some("rooms")),
         Arguments { edits: true, .. } => (edits::all(settings).await?, Some("edits")),
         Arguments { shop: true, .. } => (shop::all(settings).await?, Some("shop")),
         Arguments { growth: true, .. } => (growth::all(settings).await?, Some("growth")),
