@@ -224,6 +224,14 @@ metrics! {
     live_answers: Counter,
     /// Editors that are connected to shared documents.
     document_editors: Gauge,
+    /// Connections to entities that this node holds.
+    entity_connections: Gauge,
+    /// Messages from and to those connections, by direction. A broadcast counts once for each connection.
+    connection_messages: Family<PeerLabels, Counter>,
+    /// Ends of those connections: the client left, the entity closed it, a message failed, the client was slow, or the host lost it.
+    connection_ends: Family<ResultLabels, Counter>,
+    /// Commands that tell this node's entities of a close: done, failed and tried again, or dropped with their entity or method.
+    connection_closes: Family<ResultLabels, Counter>,
     /// Messages of streamed requests that actions received.
     stream_messages_in: Counter,
     /// Messages of streamed answers that actions sent.
