@@ -9,7 +9,7 @@ use crate::action::Action;
 use crate::call::{CLAIM, Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, UntypedCall};
 use crate::entity::EventSourced;
 use crate::host;
-use crate::http::{HttpRequest, HttpResponse, HttpStream};
+use crate::http::{HttpRequest, HttpResponse, HttpStream, HttpUpload};
 use crate::lifetime::{Ending, Expiry, Lifetime, checked_ms};
 use crate::outcome::{Answer, Effect, Effects, Handled, StateChange, TimerChange, whole_ms};
 use crate::random::split_mix;
@@ -481,6 +481,16 @@ impl<A: Action> Context<A> {
     /// Starts what [`open`](Self::open) waits for.
     pub fn start_open(&mut self, request: impl Into<HttpRequest>) -> Task<HttpStream> {
         HttpStream::start(request.into())
+    }
+
+    /// As [`open`](Self::open), but the request's body is continued piece by piece, and may have any size. Give the
+    /// request the header `content-length` if the length is known: object stores need it.
+    ///
+    /// # Errors
+    ///
+    /// RESOURCE_EXHAUSTED if the action has started too much. [`HttpUpload::finish`] has the errors of the exchange.
+    pub fn upload(&mut self, request: HttpRequest) -> Result<HttpUpload, Rejection> {
+        HttpUpload::start(request)
     }
 
     /// The present value of a secret, which an operator has stored with `stead secret set NAME` and

@@ -16,7 +16,7 @@ mod imports {
 
     use crate::call::UntypedCall;
     use crate::contract::bindings::stead::function::{
-        atomic, calls, http, requests, response, secrets, tasks, types,
+        atomic, calls, http, requests, response, secrets, tasks, types, uploads,
     };
     use crate::http::{HttpRequest, HttpResponse};
     use crate::outcome::{Answer, Effect};
@@ -115,6 +115,14 @@ mod imports {
         Ok(requests::start_read(body)?)
     }
 
+    pub(crate) fn start_upload(request: HttpRequest) -> Result<u32, Rejection> {
+        Ok(uploads::start_upload(&request.into())?)
+    }
+
+    pub(crate) fn start_write(upload: u32, piece: Option<&[u8]>) -> Result<u32, Rejection> {
+        Ok(uploads::start_write(upload, piece)?)
+    }
+
     pub(crate) fn wait() -> Option<(u32, Finished)> {
         let_clock_run();
         tasks::wait(None).map(|(task, finished)| (task, finished.into()))
@@ -158,6 +166,8 @@ mod native {
         /// By time and number.
         arriving: BTreeMap<(u64, u32), Finished>,
         bodies: BTreeMap<u32, VecDeque<Vec<u8>>>,
+        /// A stand-in gets these when their bodies have ended.
+        uploads: BTreeMap<u32, HttpRequest>,
         /// These wait until the client has gone.
         signals: Vec<u32>,
     }
@@ -253,13 +263,22 @@ mod native {
         }
     }
 
-    fn start(milliseconds: u64, finished: Finished) -> u32 {
+    fn next_number() -> u32 {
         TASKS.with_borrow_mut(|tasks| {
             tasks.last += 1;
-            let at = SLEPT_MS.get().saturating_add(milliseconds);
-            tasks.arriving.insert((at, tasks.last), finished);
             tasks.last
         })
+    }
+
+    fn finish_after(task: u32, milliseconds: u64, finished: Finished) {
+        let at = SLEPT_MS.get().saturating_add(milliseconds);
+        TASKS.with_borrow_mut(|tasks| tasks.arriving.insert((at, task), finished));
+    }
+
+    fn start(milliseconds: u64, finished: Finished) -> u32 {
+        let task = next_number();
+        finish_after(task, milliseconds, finished);
+        task
     }
 
     pub(crate) fn start_receive() -> Result<u32, Rejection> {
@@ -288,13 +307,43 @@ mod native {
     }
 
     pub(crate) fn start_open(request: HttpRequest) -> Result<u32, Rejection> {
+        let task = next_number();
+        open(task, request);
+        Ok(task)
+    }
+
+    pub(crate) fn start_upload(request: HttpRequest) -> Result<u32, Rejection> {
+        let task = next_number();
+        TASKS.with_borrow_mut(|tasks| tasks.uploads.insert(task, request));
+        Ok(task)
+    }
+
+    pub(crate) fn start_write(upload: u32, piece: Option<&[u8]>) -> Result<u32, Rejection> {
+        let Some(mut request) = TASKS.with_borrow_mut(|tasks| tasks.uploads.remove(&upload)) else {
+            return Err(Rejection::new(Code::FailedPrecondition, "the request has ended"));
+        };
+        let written = request.body.len().to_string();
+        if let Some(piece) = piece {
+            request.body.extend_from_slice(piece);
+            TASKS.with_borrow_mut(|tasks| tasks.uploads.insert(upload, request));
+        } else if request.headers.get("content-length").is_some_and(|declared| declared != written)
+        {
+            let text =
+                format!("the request's body has {written} bytes, which is not its content-length");
+            finish_after(upload, 0, Err(Rejection::new(Code::InvalidArgument, text)));
+        } else {
+            open(upload, request);
+        }
+        Ok(start(0, Ok(Yield::Nothing)))
+    }
+
+    fn open(task: u32, request: HttpRequest) {
         let (delay, mut response) = answer_request(request);
         let body = response.as_mut().map(|it| std::mem::take(&mut it.body)).unwrap_or_default();
         let bytes = current().map_or(1, |host| host.borrow().piece_bytes());
-        let task = start(delay, response.map(Yield::Response));
+        finish_after(task, delay, response.map(Yield::Response));
         let pieces = body.chunks(bytes).map(Vec::from).collect();
         TASKS.with_borrow_mut(|tasks| tasks.bodies.insert(task, pieces));
-        Ok(task)
     }
 
     pub(crate) fn start_read(body: u32) -> Result<u32, Rejection> {

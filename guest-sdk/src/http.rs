@@ -156,7 +156,10 @@ impl Drop for OpenBody {
 
 impl HttpStream {
     pub(crate) fn start(request: HttpRequest) -> Task<Self> {
-        let started = host::start_open(request);
+        Self::of(host::start_open(request))
+    }
+
+    fn of(started: Result<u32, Rejection>) -> Task<Self> {
         let body = OpenBody(*started.as_ref().unwrap_or(&0));
         Task::new(started, move |head| {
             let HttpResponse { status, headers, .. } = head.response()?;
@@ -223,6 +226,55 @@ impl Read for HttpStream {
         let bytes = self.fill_buf()?.read(buffer)?;
         self.consume(bytes);
         Ok(bytes)
+    }
+}
+
+/// A request whose body is sent while it is written, from [`Context::upload`](crate::Context::upload). Dropping it
+/// breaks the request off, so that the server cannot take the body for complete.
+#[must_use = "dropping an upload breaks it off"]
+pub struct HttpUpload {
+    number: u32,
+    response: Task<HttpStream>,
+}
+
+impl HttpUpload {
+    const PIECE_BYTES: usize = 256 * 1_024;
+
+    pub(crate) fn start(request: HttpRequest) -> Result<Self, Rejection> {
+        let number = host::start_upload(request)?;
+        Ok(Self { number, response: HttpStream::of(Ok(number)) })
+    }
+
+    /// Adds bytes to the body, and waits while the server reads too slowly. Returns false if the request takes no
+    /// more, because it has failed or the server has refused it: [`finish`](Self::finish) says which.
+    ///
+    /// # Errors
+    ///
+    /// RESOURCE_EXHAUSTED if the host has no room for the bytes. The request is then broken off.
+    pub fn write(&mut self, bytes: &[u8]) -> Result<bool, Rejection> {
+        for piece in bytes.chunks(Self::PIECE_BYTES) {
+            if !self.send(Some(piece))? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Ends the body, and waits for the head of the response.
+    ///
+    /// # Errors
+    ///
+    /// Why there is no response. Return it with `?`.
+    pub fn finish(self) -> Result<HttpStream, Rejection> {
+        self.send(None)?;
+        self.response.wait()
+    }
+
+    fn send(&self, piece: Option<&[u8]>) -> Result<bool, Rejection> {
+        match Task::new(host::start_write(self.number, piece), |_| Ok(true)).wait() {
+            Err(refusal) if refusal.code == Code::FailedPrecondition => Ok(false),
+            taken => taken,
+        }
     }
 }
 

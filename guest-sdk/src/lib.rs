@@ -64,7 +64,7 @@ pub use context::{Context, Outcome, Reply};
 pub use deletion::{Deletion, DeletionReason};
 pub use entity::EventSourced;
 pub use event::{Events, IntoEvents, NoEvents};
-pub use http::{HttpRequest, HttpResponse, HttpStream};
+pub use http::{HttpRequest, HttpResponse, HttpStream, HttpUpload};
 pub use message::EncodedMessage;
 pub use module::EntityType;
 pub use rejection::{Code, Gone, Rejection};

@@ -44,6 +44,25 @@ fn all_takes_as_long_as_the_slowest_and_keeps_the_order() {
 }
 
 #[test]
+fn an_upload_arrives_whole_or_fails_with_a_wrong_length() {
+    let handler: Handler = |_, ctx, ()| {
+        let mut found = Vec::new();
+        for length in ["3", "4"] {
+            let mut upload =
+                ctx.upload(crate::HttpRequest::post("url", "a").header("content-length", length))?;
+            assert!(upload.write(b"bc")?);
+            let echo = upload.finish().map(|echo| std::io::read_to_string(echo).unwrap());
+            found.push(echo.map_err(|rejection| rejection.code));
+        }
+        reply(ctx, found)
+    };
+    ActionScenario::<Acting>::new()
+        .fetching(|request| Ok(HttpResponse::new(200, request.body.clone())))
+        .when(handler, ())
+        .then_reply(r#"[Ok("abc"), Err(InvalidArgument)] after 0"#.to_owned());
+}
+
+#[test]
 fn all_ends_with_the_first_failure() {
     let handler: Handler = |_, ctx, ()| {
         let found = Task::all(["5", "fail"].map(|url| start(ctx, url)));
