@@ -1,7 +1,7 @@
 //! The functions that JavaScript can call: those of the host, and those of the engine.
 
 use crate::bindings::stead::function::{
-    atomic, calls, data, http, output, requests, response, secrets, tasks,
+    atomic, calls, data, http, output, requests, response, secrets, tasks, uploads,
 };
 use crate::convert::{FromJs, ToJs};
 use crate::js::{self, Atom, Js, Value};
@@ -45,6 +45,7 @@ pub fn engine() -> Js<Value> {
         .with(Atom::new("parseForm"), Value::function(bytes::parse_form)?)?
         .with(Atom::new("random"), Value::function(|[]| ambient::random())?)?
         .with(Atom::new("takeUnhandled"), Value::function(|[]| take_unhandled())?)?
+        .with(Atom::new("enterAsyncContext"), Value::function(js::enter_async_context)?)?
         .with(Atom::new("useAmbient"), Value::function(ambient::follow)?)?
         .with(Atom::new("entropy"), Value::function(ambient::entropy)?)?
         .with(Atom::new("randomBytes"), Value::function(ambient::random_bytes)?)?
@@ -68,11 +69,14 @@ fn host() -> Js<Value> {
         startSleep(milliseconds: u64) => tasks::start_sleep(milliseconds);
         startFetch(request: http::Request) => requests::start_fetch(&request);
         startOpen(request: http::Request) => requests::start_open(&request);
+        startUpload(request: http::Request) => uploads::start_upload(&request);
+        startWrite(upload: u32, piece: Option<Bytes>) => uploads::start_write(upload, piece.as_deref());
         startRead(body: u32) => requests::start_read(body);
         closeBody(body: u32) => requests::close(body);
         cancelTask(task: u32) => tasks::cancel(task);
         addTogether(call: atomic::Call) => atomic::together(&call);
         readSecret(name: String) => secrets::get(&name);
+        secretNames() => secrets::names();
         addHeader(name: String, value: String) => response::header(&name, &value);
         addTrailer(name: String, value: String) => response::trailer(&name, &value);
     }

@@ -25,6 +25,8 @@ thread_local! {
 }
 
 unsafe extern "C" {
+    /// In `quickjs/async-context.c`.
+    fn stead_enter_async_context(next: q::JSValue) -> q::JSValue;
     /// In `quickjs/objects.c`.
     fn stead_references(value: q::JSValue) -> c_int;
     /// In `quickjs/text.c`.
@@ -79,6 +81,11 @@ pub fn run_jobs() -> Js<()> {
     let runtime = unsafe { q::JS_GetRuntime(context()) };
     while status(unsafe { q::JS_ExecutePendingJob(runtime, &mut null_mut()) })? > 0 {}
     Ok(())
+}
+
+/// Sets the object that new jobs and reactions of promises keep, and returns the previous one.
+pub fn enter_async_context([next]: &[Value; 1]) -> Js<Value> {
+    Ok(Value(unsafe { stead_enter_async_context(next.0) }))
 }
 
 pub fn has_jobs() -> bool {

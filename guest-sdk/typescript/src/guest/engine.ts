@@ -37,6 +37,8 @@ export interface Engine extends Codec {
   callNumber(): number;
   /** Runs the jobs of promises until none is left. */
   runJobs(): void;
+  /** Sets the object that new jobs and reactions of promises keep, and returns the previous one. */
+  enterAsyncContext<C extends object>(context: C | undefined): C | undefined;
   /** The next task of the action that ends; null if the timeout passes first. */
   wait(timeoutMs: number | null): Finished | null;
   /** Takes the promises that were rejected and have no handler, each with its reason. */

@@ -2,8 +2,10 @@
 //
 // They are replaced once, when the kit is imported, because packages keep the `fetch` that they find when they are loaded.
 
+import { AsyncResource } from "node:async_hooks";
 import { findHostWith } from "../host.js";
 import { watchRaces } from "../loop.js";
+import { carryWith } from "../loop/async-context.js";
 import * as timers from "../platform/timers/timers.js";
 import { fetchInNode } from "./fetch.js";
 import { running } from "./tasks.js";
@@ -20,6 +22,7 @@ function isInAction(): boolean {
 
 export function installGlobals(): void {
   findHostWith(() => running.getStore());
+  carryWith({ bind: (callback) => AsyncResource.bind(callback as () => unknown) as typeof callback, hasContext: () => true });
   watchRaces(() => running.getStore()?.loop);
   for (const name of ["setTimeout", "setInterval", "setImmediate"] as const) replace(globalThis, name, timers[name]);
   const isFake = (timer: unknown): boolean => timer instanceof timers.Timeout || timer instanceof timers.Immediate || (typeof timer !== "object" && isInAction());

@@ -1,6 +1,7 @@
 // `process.nextTick`
 
 import { engine } from "../../guest/engine.js";
+import { inContext } from "../../loop/async-context.js";
 import { requireFunction } from "./errors.js";
 
 const queue: (() => void)[] = [];
@@ -8,7 +9,7 @@ let isScheduled = false;
 
 export function nextTick<A extends unknown[]>(callback: (...values: A) => void, ...values: A): void {
   requireFunction(callback, "callback");
-  queue.push(() => callback(...values));
+  queue.push(inContext(() => callback(...values)));
   schedule();
 }
 

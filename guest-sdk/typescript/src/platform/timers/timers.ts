@@ -2,6 +2,7 @@
 
 import { hasHost } from "../../host.js";
 import { type Loop, loop } from "../../loop.js";
+import { inContext } from "../../loop/async-context.js";
 import type { Alarm } from "../../loop/timers.js";
 
 type Callback = (...values: never[]) => unknown;
@@ -72,7 +73,7 @@ export class Timeout extends Handle {
       if (!repeats && !isShort) this.#loop!.overtake("otherwise");
       Reflect.apply(callback, this, values);
     };
-    this.#alarm = { due: 0, ring, isShort, hasWork: !repeats, isNeeded: () => this.hasRef() };
+    this.#alarm = { due: 0, ring: inContext(ring), isShort, hasWork: !repeats, isNeeded: () => this.hasRef() };
     this.#arm();
   }
 
@@ -115,7 +116,7 @@ export class Immediate extends Handle {
   constructor(callback: Callback, values: unknown[]) {
     super();
     this.#loop = loopFor("setImmediate", callback);
-    this.#run = () => void Reflect.apply(callback, this, values);
+    this.#run = inContext(() => void Reflect.apply(callback, this, values));
     this.#loop?.immediates.add(this.#run);
   }
 

@@ -1,11 +1,35 @@
 // The Streams Standard, by web-streams-polyfill.
 
 import * as streams from "web-streams-polyfill";
+import { type Carrier, whenCarried } from "../../loop/async-context.js";
 import { expose } from "./idl.js";
 
 for (const [name, kind] of Object.entries(streams)) if (typeof kind === "function") expose(kind, name);
 
 export * from "web-streams-polyfill";
+
+whenCarried((carrier) => {
+  keepContext(carrier, streams.ReadableStreamDefaultController, ["pull", "cancel"]);
+  keepContext(carrier, streams.ReadableByteStreamController, ["pull", "cancel"]);
+  keepContext(carrier, streams.WritableStreamDefaultController, ["write", "close", "abort"]);
+  keepContext(carrier, streams.TransformStreamDefaultController, ["transform", "flush", "cancel"]);
+});
+
+/**
+ * A stream's callbacks run in the context in which it was made, since the SDK reads a response outside of the code's `run`.
+ * The polyfill assigns each callback to a field of the controller, where a setter can bind it.
+ */
+function keepContext(carrier: Carrier, controller: { prototype: object }, callbacks: readonly string[]): void {
+  for (const name of callbacks) {
+    const field = `_${name}Algorithm`;
+    Object.defineProperty(controller.prototype, field, {
+      set(this: object, callback: (() => unknown) | undefined) {
+        const value = callback && carrier.hasContext() ? carrier.bind(callback) : callback;
+        Object.defineProperty(this, field, { value, writable: true, enumerable: true, configurable: true });
+      },
+    });
+  }
+}
 
 /** Whether somebody has read from the stream, or cancelled it. The standard has no public way to ask. */
 export function isDisturbed(stream: object): boolean {
