@@ -21,8 +21,15 @@ interface Navigator {
 }
 
 interface RequestInit {
-  /** Needed if the body is a stream. */
+  /** Node.js needs it if the body is a stream. */
   duplex?: "half";
+}
+
+// A pattern, so that Cloudflare's own declaration wins if the project has it.
+declare module "cloudflare:workers*" {
+  /** The settings and granted secrets. Read them in a request, not while the module is loaded. */
+  export const env: Readonly<Record<string, string | undefined>>;
+  export function waitUntil(promise: Promise<unknown>): void;
 }
 
 // With Node's names, so that they merge with those of @types/node.

@@ -20,10 +20,13 @@ export interface Host {
   startSleep(milliseconds: bigint): number;
   startFetch(request: HttpRequest): number;
   startOpen(request: HttpRequest): number;
+  startUpload(request: HttpRequest): number;
+  startWrite(upload: number, piece: Uint8Array | null): number;
   startRead(body: number): number;
   closeBody(body: number): void;
   cancelTask(task: number): void;
   readSecret(name: string): string;
+  secretNames(): string[];
   addTogether(target: Target): void;
   addHeader(name: string, value: string): void;
   addTrailer(name: string, value: string): void;

@@ -10,16 +10,20 @@ export interface OpenRequest {
   readonly head: Promise<{ status: number; headers: readonly Entry[] }>;
   /** The next piece of the body; null at its end. */
   read(): Promise<Uint8Array | null>;
+  /** Sends the next piece of an upload, or with null ends it. False if the request takes no more: `head` says why. */
+  write(piece: Uint8Array | null): Promise<boolean>;
   /** Closes the connection. From then on `head` and `read` reject with the reason. */
   cancel(reason?: unknown): void;
 }
 
 /** Failures are rejections with the host's sentence. Throws outside of an action. */
-export function openRequest(request: HttpRequest): OpenRequest {
+export function openRequest(request: HttpRequest, isUpload = false): OpenRequest {
   const running = loop("fetch");
   const { host } = running;
   const what = nameOf(request);
-  const opening = running.start(new Task<HttpAnswer>("if-wanted", what), () => host.startOpen(inflated(request)));
+  const begin = (): number => (isUpload ? host.startUpload(inflated(request)) : host.startOpen(inflated(request)));
+  const opening = running.start(new Task<HttpAnswer>("if-wanted", what), begin);
+  let writing: Task | undefined;
   let reading: Task<Uint8Array | null> | undefined;
   let end: { reason: unknown } | "read" | undefined;
   const fail = (reason: unknown): never => {
@@ -42,12 +46,25 @@ export function openRequest(request: HttpRequest): OpenRequest {
   return {
     head,
     read: () => (last = last.then(next, next)) as Promise<Uint8Array | null>,
+    async write(piece) {
+      if (end) return false;
+      writing = running.start(new Task("never", `the body of ${what}`), () => host.startWrite(opening.number, piece));
+      try {
+        await writing.promise;
+        return true;
+      } catch (error) {
+        if (end || (error as Rejection).code === Code.FailedPrecondition) return false;
+        running.failures.add(error as Rejection);
+        throw error;
+      }
+    },
     cancel(reason) {
       if (end) return;
       end = { reason };
       if (!running.isOpen) return;
       running.cancel(opening, reason);
       if (reading) running.cancel(reading, reason);
+      if (writing) running.cancel(writing, reason);
       host.closeBody(opening.number);
     },
   };

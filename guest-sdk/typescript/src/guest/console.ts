@@ -1,5 +1,6 @@
 // The `console`, which QuickJS has not. The host shows what it prints.
 
+import { masked } from "./masks.js";
 import { framesOf, type Positions } from "./stack.js";
 
 const DEPTH_MAX = 4;
@@ -11,7 +12,7 @@ export function createConsole(print: (text: string) => void, printError: (text: 
   };
   let indent = "";
   const to = (write: (text: string) => void) => (...values: unknown[]) => {
-    const text = format(values, show);
+    const text = masked(format(values, show));
     write(`${indent ? indent + text.replaceAll("\n", `\n${indent}`) : text}\n`);
   };
   const [out, error] = [to(print), to(printError)];
@@ -40,10 +41,10 @@ export function createConsole(print: (text: string) => void, printError: (text: 
 
 /** Whatever was thrown, with its causes and the lines of the user's source. */
 export function describe(error: unknown, positions: Positions): string {
-  if (!(error instanceof Error)) return `Uncaught ${typeof error === "string" ? error : inspect(error, 0, [])}`;
+  if (!(error instanceof Error)) return masked(`Uncaught ${typeof error === "string" ? error : inspect(error, 0, [])}`);
   const text = error.message ? `${error.name}: ${error.message}` : error.name;
   const cause = error.cause === undefined ? "" : `\ncaused by ${describe(error.cause, positions)}`;
-  return text + framesOf(error.stack ?? "", positions).join("") + cause;
+  return masked(text) + framesOf(error.stack ?? "", positions).join("") + cause;
 }
 
 /** The first value may have places for the others, such as `%s`. */

@@ -116,6 +116,7 @@ export class FakeHost implements Host {
   /** The milliseconds that calls take on the action's clock, by service and method. */
   readonly delays = new Map<string, number>();
   private readonly bodies = new Map<number, AsyncGenerator<Uint8Array, null>>();
+  private readonly uploads = new Map<number, (piece: Uint8Array | null) => void>();
   readonly secrets = new Map<string, string>();
   web: Web = (url) => {
     throw new Rejection(Code.Unavailable, `nothing answers ${url}; use \`fetching\``);
@@ -160,7 +161,7 @@ export class FakeHost implements Host {
   }
 
   startFetch(request: HttpRequest): number {
-    return this.startRequest(request, async (pieces) => {
+    return this.startRequest(this.tasks.idle(), request, async (pieces) => {
       const all = [];
       for await (const piece of pieces) all.push(piece);
       return new Uint8Array(Buffer.concat(all));
@@ -168,8 +169,29 @@ export class FakeHost implements Host {
   }
 
   startOpen(request: HttpRequest): number {
-    const task: number = this.startRequest(request, async (pieces) => (this.bodies.set(task, pieces), new Uint8Array()));
+    return this.open(this.tasks.idle(), request);
+  }
+
+  /** The stand-in gets the request when its body has ended. */
+  startUpload(request: HttpRequest): number {
+    const task = this.tasks.idle();
+    const pieces = [request.body];
+    this.uploads.set(task, (piece) => {
+      if (piece) return void pieces.push(new Uint8Array(piece));
+      this.uploads.delete(task);
+      this.open(task, { ...request, body: new Uint8Array(Buffer.concat(pieces)) });
+    });
     return task;
+  }
+
+  private open(task: number, request: HttpRequest): number {
+    return this.startRequest(task, request, async (pieces) => (this.bodies.set(task, pieces), new Uint8Array()));
+  }
+
+  startWrite(upload: number, piece: Uint8Array | null): number {
+    const write = this.tasks.start(() => null);
+    this.uploads.get(upload)?.(piece);
+    return write;
   }
 
   startRead(body: number): number {
@@ -179,13 +201,14 @@ export class FakeHost implements Host {
   closeBody(body: number): void {
     void this.bodies.get(body)?.return(null);
     this.bodies.delete(body);
+    this.uploads.delete(body);
   }
 
   cancelTask(task: number): void {
     this.tasks.cancel(task);
   }
 
-  private startRequest(request: HttpRequest, take: (pieces: AsyncGenerator<Uint8Array, null>) => Promise<Uint8Array>): number {
+  private startRequest(task: number, request: HttpRequest, take: (pieces: AsyncGenerator<Uint8Array, null>) => Promise<Uint8Array>): number {
     const timeout = request.timeoutMs ?? Infinity;
     let delay = 0;
     const exchange = async (): Promise<HttpAnswer> => {
@@ -195,7 +218,8 @@ export class FakeHost implements Host {
       const headers = Object.entries(answer.headers ?? {}).map(([name, value]) => ({ name, value }));
       return { status: answer.status ?? 200, headers, body: await take(piecesOf(answer.body)) };
     };
-    return this.tasks.start(exchange, () => Math.min(delay, timeout));
+    this.tasks.begin(task, exchange, () => Math.min(delay, timeout));
+    return task;
   }
 
   readSecret(name: string): string {
@@ -204,6 +228,10 @@ export class FakeHost implements Host {
     const has = [...this.secrets.keys()].join(", ");
     const advice = has ? `the scenario has ${has}. Correct the name, or add it` : "give the scenario one";
     throw new Rejection(Code.Internal, `there is no secret ${name}; ${advice} with \`withSecret\``);
+  }
+
+  secretNames(): string[] {
+    return [...this.secrets.keys()];
   }
 
   addTogether(target: Target): void {

@@ -3,9 +3,10 @@
 import { exchange } from "../platform/web/exchange.js";
 
 export async function fetchInNode(input: string | URL | Request, init?: RequestInit): Promise<Response> {
-  const request = new Request(input, init);
   // Node hides what a body was made of, and only a stream cannot be sent again.
   const isStream = Symbol.asyncIterator in Object(init?.body);
+  // Unlike a function, Node demands this option.
+  const request = new Request(input, isStream && !("duplex" in init!) ? ({ ...init, duplex: "half" } as RequestInit) : init);
   const sent = !request.body || isStream ? request.body : new Uint8Array(await request.arrayBuffer());
   // The request's own signal stops following this one when the request is collected.
   const signal = init?.signal ?? (input instanceof Request ? input.signal : null);

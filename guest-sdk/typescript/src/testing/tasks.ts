@@ -30,7 +30,7 @@ export class FakeTasks {
   private turns: { task: number; lane: string; begin: () => void }[] = [];
   private wake: (() => void) | undefined;
 
-  /** A task that never ends. */
+  /** A task that never ends, unless `begin` gives it work. */
   idle(): number {
     return ++this.last;
   }
@@ -45,7 +45,7 @@ export class FakeTasks {
     return task;
   }
 
-  private begin<T>(task: number, work: () => T | Promise<T>, delayOf: (value?: T) => number): void {
+  begin<T>(task: number, work: () => T | Promise<T>, delayOf: (value?: T) => number): void {
     const began = this.elapsedMs;
     const arrive = (finished: Finished, delay: number): void => {
       if (!this.pending.delete(task)) return;

@@ -1,6 +1,7 @@
 import { ActionContext } from "../../context.js";
 import type { Command } from "../../contract.js";
 import { host } from "../../host.js";
+import { hideSecrets } from "./env.js";
 
 /** A property of each context itself, so that `{ ...env }` has it. */
 const CLIENT_ADDRESS: PropertyDescriptorMap = {
@@ -18,6 +19,9 @@ const CLIENT_ADDRESS: PropertyDescriptorMap = {
 
 /** The second and third argument of a handler's `fetch`. Hono has it in `c.env` and `c.executionCtx`. */
 export class HttpContext extends ActionContext {
+  /** The settings and granted secrets are strings. A secret that has no value throws. */
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- an app may add properties of any type
+  [name: Uppercase<string>]: any;
   /** The client's IP address. Behind a proxy it is the proxy's, unless the host has that among its `--trusted-proxies`. */
   readonly clientAddress!: string;
   private pending_: Promise<unknown>[] | undefined;
@@ -39,6 +43,9 @@ export class HttpContext extends ActionContext {
     (this.present_().pending_ ??= []).push(logged);
   }
 
+  /** Does nothing, as in a Worker that has no origin server behind it. */
+  passThroughOnException(): void {}
+
   /** A handler's headers belong to its Response. */
   override header(name: string): never {
     throw new TypeError(`an HTTP handler has no ctx.header: set ${name} in its Response`);
@@ -54,3 +61,15 @@ export class HttpContext extends ActionContext {
     return context.pending_;
   }
 }
+
+// As for a Worker that no other Worker has called. Each request has its own object, which middleware may change or replace.
+Object.defineProperty(HttpContext.prototype, "props", {
+  get(this: { props_?: unknown }) {
+    return (this.props_ ??= {});
+  },
+  set(this: object, value: unknown) {
+    Object.defineProperty(this, "props", { value, writable: true, enumerable: true, configurable: true });
+  },
+});
+
+hideSecrets(HttpContext.prototype, (context) => context, ({ clientAddress }) => ({ clientAddress }));

@@ -5,6 +5,7 @@ import { RUNNER } from "../../action.js";
 import { described, type Registered, type Settings } from "../../functions.js";
 import { HttpContext } from "./context.js";
 import { saveEffects, sendEffects } from "./effects.js";
+import { declareSecrets } from "./env.js";
 import { type App, reportLeftWork, respond } from "./respond.js";
 
 export interface HttpOptions extends Settings {
@@ -38,11 +39,12 @@ const isApp = (app: unknown): app is App => typeof (app as Partial<App> | undefi
  *
  *     http(app, { prefix: "/api" })
  */
-export function http(app: App, options: HttpOptions = {}): Registered {
+export function http<Env = HttpContext>(app: App<Env>, options: HttpOptions = {}): Registered {
   if (!isApp(app)) throw new TypeError("http takes a Hono app, or another object with a method fetch(request, ctx)");
   const { prefix = "/", name = `${PROJECT}.Web`, bodyMaxBytes, timeoutMs, crossSiteForms, userClaim, needs, limit, memoryMaxMib = MEMORY_MAX_MIB, deadlineMs, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown) throw new TypeError(`http has no option ${unknown}; it has prefix, name, bodyMaxBytes, timeoutMs, crossSiteForms, userClaim, needs, limit, memoryMaxMib and deadlineMs`);
+  declareSecrets(needs?.secrets ?? []);
   const service = { $type: name };
   const description = described("action", service, { memoryMaxMib }, {
     "deadline-ms": deadlineMs,

@@ -6,6 +6,7 @@ import { Content } from "../web/body.js";
 import { listOf, noFields, put } from "../web/fields.js";
 import { Headers } from "../web/headers.js";
 import { INTERNAL } from "../web/idl.js";
+import { noteReceivedLength } from "../web/received-lengths.js";
 import { DEFAULTS, Request } from "../web/request.js";
 import { type Response, stateOf } from "../web/response.js";
 import type { Body, Parts } from "./messages-in-node.js";
@@ -43,6 +44,7 @@ class Incoming {
 Object.assign(Incoming.prototype, DEFAULTS, { redirect: "manual" });
 
 export function requestOf(method: string, url: string, payload: Uint8Array, body: Body, running: Loop): Request {
+  if (body && !(body instanceof Uint8Array)) noteReceivedLength(body, headersIn(payload));
   return new Request(INTERNAL, new Incoming(method, url, body ? new Content(body as Uint8Array) : null, payload, running) as never);
 }
 

@@ -2,7 +2,7 @@
 
 import { message, prepare, utf8 } from "#codec";
 import type { MessageType } from "../../protobuf/types.js";
-import { fromCodes } from "../web/utf8.js";
+import { fromCodes, headerBytes } from "../web/utf8.js";
 
 export interface Header<V = Uint8Array> {
   name: string;
@@ -80,5 +80,5 @@ export function headersIn(payload: Uint8Array): Header<string>[] {
 
 export function headerOf(name: string, text: string): Header {
   const bytes = utf8(text);
-  return { name, value: bytes.length === text.length ? bytes : Uint8Array.from(text, (character) => character.charCodeAt(0)) };
+  return { name, value: bytes.length === text.length ? bytes : Uint8Array.from(headerBytes(text), (character) => character.charCodeAt(0)) };
 }

@@ -1,6 +1,7 @@
 // `process` and `node:process`
 
 import { engine } from "../../guest/engine.js";
+import { masked } from "../../guest/masks.js";
 import { Buffer } from "./buffer-class.js";
 import { EventEmitter } from "./emitter.js";
 import { missing } from "./missing.js";
@@ -10,7 +11,7 @@ const NS_PER_S = 1_000_000_000n;
 
 function output(fd: number, print: (text: string) => void): object {
   const write = (chunk: string | Uint8Array, ...rest: unknown[]): boolean => {
-    print(typeof chunk === "string" ? chunk : Buffer.from(chunk).toString());
+    print(masked(typeof chunk === "string" ? chunk : Buffer.from(chunk).toString()));
     const done = rest.at(-1);
     if (typeof done === "function") nextTick(done as () => void);
     return true;

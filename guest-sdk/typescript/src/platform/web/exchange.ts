@@ -1,14 +1,16 @@
 // What `fetch` does between a Request and a Response. It uses only public interfaces, so the test kit runs it on Node's classes.
 
+import type { Entry } from "../../contract.js";
 import { type OpenRequest, openRequest } from "../../requests.js";
 import { readDataUrl } from "./data-url.js";
 import { DECODED } from "./decoded.js";
-import { joined } from "./idl.js";
+import { noteReceivedLength, parseLength } from "./received-lengths.js";
 import { headersOf, referrerFor } from "./request-headers.js";
 import { NULL_BODY, PHRASES, REDIRECTS } from "./statuses.js";
+import { isWhole, prepareBody, Upload } from "./upload.js";
+import { headerBytes } from "./utf8.js";
 
 const REDIRECTS_MAX = 20;
-const BODY_BYTES_MAX = 16 * 1024 * 1024;
 const OF_THE_BODY = ["content-encoding", "content-language", "content-length", "content-location", "content-type"];
 const CREDENTIALS = ["authorization", "proxy-authorization", "cookie"];
 
@@ -51,13 +53,21 @@ export async function exchange(outgoing: Outgoing): Promise<Fetched> {
 async function followed({ request, body: given, signal }: Outgoing, url: URL): Promise<Fetched> {
   const headers = headersOf(request);
   let { method } = request;
-  let body = given instanceof ReadableStream ? await drained(given, signal) : given;
+  let body = given;
+  const declared = parseLength(headers.get("content-length"));
   for (let hops = 0; ; hops++) {
     if (!/^https?:$/.test(url.protocol)) throw new Error(`fetch cannot request a URL with the scheme ${url.protocol}`);
+    const sent = !body || isWhole(body) ? (body ?? new Uint8Array()) : await prepareBody(body, declared, signal);
+    const upload = sent instanceof Upload ? sent : undefined;
+    // A length that was copied from another body gives way to the true one.
+    if (sent.length !== declared) headers.delete("content-length");
+    if (upload?.length !== undefined) headers.set("content-length", `${upload.length}`);
     const referrer = headers.has("referer") ? undefined : referrerFor(request, url);
-    const entries = [...headers, ...(referrer ? [["referer", referrer] as const] : [])].map(([name, value]) => ({ name, value }));
+    const entries = [...headers, ...(referrer ? [["referer", referrer] as const] : [])].map(([name, value]) => ({ name, value: headerBytes(value) }));
     if (signal?.aborted) throw signal.reason;
-    const open = new Abortable(openRequest({ method, url: url.href, headers: entries, body: body ?? new Uint8Array(), timeoutMs: null }), signal);
+    const bytes = sent instanceof Upload ? new Uint8Array() : sent;
+    const opened = openRequest({ method, url: url.href, headers: entries, body: bytes, timeoutMs: null }, upload !== undefined);
+    const open = new Abortable(opened, signal, upload);
     const { status, headers: received } = await open.head();
     const location = received.get("location");
     if (!REDIRECTS.includes(status) || request.redirect === "manual" || (request.redirect === "follow" && location === null)) {
@@ -71,7 +81,7 @@ async function followed({ request, body: given, signal }: Outgoing, url: URL): P
     if (hops === REDIRECTS_MAX) throw new Error("redirect count exceeded");
     // A character of a header is a byte, and these bytes are meant as UTF-8.
     const next = Object.assign(new URL(location!.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`), url), { hash: "" });
-    if (next.username || next.password) throw new Error("a redirect leads to a URL with credentials");
+    if ((next.username || next.password) && !(url.username && next.origin === url.origin)) throw new Error("a redirect leads to a URL with credentials");
     if (status !== 303 && body && given instanceof ReadableStream) throw new Error("a redirect cannot be followed, because the request's body was a stream");
     if (status === 303 ? method !== "GET" && method !== "HEAD" : status < 303 && method === "POST") {
       method = "GET";
@@ -81,19 +91,6 @@ async function followed({ request, body: given, signal }: Outgoing, url: URL): P
     if (next.origin !== url.origin) for (const name of CREDENTIALS) headers.delete(name);
     url = next;
   }
-}
-
-/** The host takes the body of a request whole. */
-async function drained(stream: ReadableStream<Uint8Array>, signal: AbortSignal | null): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  const write = (chunk: unknown) => {
-    if (!(chunk instanceof Uint8Array)) throw new TypeError("the stream of a body must give Uint8Arrays");
-    if ((size += chunk.length) > BODY_BYTES_MAX) throw new Error("the body of a request can have at most 16 MiB");
-    chunks.push(chunk);
-  };
-  await stream.pipeTo(new WritableStream({ write }), signal ? { signal } : {});
-  return joined(chunks);
 }
 
 /** The host has decompressed the body, unless the request has said itself what it accepts. */
@@ -113,12 +110,15 @@ function decoded(body: ReadableStream<Uint8Array>, headers: Headers): ReadableSt
 /** A request of the host that ends when a signal is aborted. */
 class Abortable {
   private controller: ReadableByteStreamController | undefined;
+  private received: readonly Entry[] = [];
 
   constructor(
     private readonly open: OpenRequest,
     private readonly signal: AbortSignal | null,
+    private readonly upload: Upload | undefined,
   ) {
     signal?.addEventListener("abort", this.aborted);
+    upload?.sendTo(open).catch((error: unknown) => this.close(error));
   }
 
   private readonly aborted = () => {
@@ -129,6 +129,7 @@ class Abortable {
   async head(): Promise<{ status: number; headers: Headers }> {
     try {
       const { status, headers } = await this.open.head;
+      this.received = headers;
       if (this.signal?.aborted) throw this.signal.reason;
       return { status, headers: new Headers(headers.map(({ name, value }): [string, string] => [name, value])) };
     } catch (error) {
@@ -153,11 +154,14 @@ class Abortable {
       this.controller = controller;
       if (this.signal?.aborted) this.aborted();
     };
-    return new ReadableStream({ type: "bytes", start, pull, cancel: (reason) => this.close(reason) });
+    const stream = new ReadableStream({ type: "bytes", start, pull, cancel: (reason) => this.close(reason) });
+    noteReceivedLength(stream, this.received);
+    return stream;
   }
 
   close(reason?: unknown): void {
     this.signal?.removeEventListener("abort", this.aborted);
     this.open.cancel(reason);
+    this.upload?.cancel(reason);
   }
 }

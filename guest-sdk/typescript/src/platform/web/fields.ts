@@ -35,9 +35,9 @@ function checkedName(name: string): string {
 export function valueOf(name: string, value: unknown): string {
   if (typeof value === "string" && PLAIN.test(value)) return value;
   const text = trimmed(`${value}`);
-  if (!/[\0\r\n\u0100-\uffff]/.test(text)) return text;
+  if (!/[\0\r\n]/.test(text)) return text;
   // The value may be a key, so the error does not show it.
-  throw new TypeError(`the value of the header ${name} has a line break, a zero or a character beyond U+00FF`);
+  throw new TypeError(`the value of the header ${name} has a line break or a zero`);
 }
 
 export function listOf(values: Fields[string] = []): readonly string[] {

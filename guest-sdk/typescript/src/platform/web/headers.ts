@@ -81,6 +81,12 @@ export class Headers {
     return [...listOf(this.#fields["set-cookie"])];
   }
 
+  /** Of workerd, and older than `getSetCookie`. */
+  getAll(name: string): string[] {
+    if (nameOf(name) !== "set-cookie") throw new TypeError("Headers.getAll is only for set-cookie; use get");
+    return this.getSetCookie();
+  }
+
   has(name: string): boolean {
     required(arguments.length, 1, "Headers.has");
     return this.#fields[nameOf(name)] !== undefined;

@@ -81,6 +81,13 @@ export function bytesOf(source: unknown, what: string): Uint8Array {
   return isView ? new Uint8Array(source.buffer, source.byteOffset, source.byteLength) : new Uint8Array(source);
 }
 
+/** The standard wants a Uint8Array in a body's stream. workerd takes any kind of bytes. */
+export function chunkOf(chunk: unknown, owner: string): Uint8Array {
+  if (chunk instanceof Uint8Array) return chunk;
+  if (!isBufferSource(chunk)) throw new TypeError(`the stream of ${owner} must give Uint8Arrays; encode text with a TextEncoder`);
+  return bytesOf(chunk, "a chunk");
+}
+
 export function joined(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const all = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;

@@ -15,11 +15,14 @@ const quoted = (name: string) => `"${name.replace(/[\r\n"]/g, encodeURIComponent
 const latin1 = (text: string) => Uint8Array.from(text, (character) => character.charCodeAt(0));
 
 const EMPTY_LINE = latin1("\r\n\r\n");
+const BARE_EMPTY_LINE = latin1("\n\n");
 const DASH = 0x2d;
 const CR = 0x0d;
 const LF = 0x0a;
 /** The head of a part as browsers write it, if nothing in it is escaped. */
-const PLAIN_HEAD = /^Content-Disposition: form-data; name="([^"%\r]*)"(?:; filename="([^"%\r]*)")?(?:\r\nContent-Type: ([!-~]+))?$/;
+const PLAIN_HEAD = /^Content-Disposition: form-data; name="([^"%\\\r\n]*)"(?:; filename="([^"%\\\r\n]*)")?(?:\r\nContent-Type: ([!-~]+))?$/;
+/** Go escapes quotes and backslashes with a backslash. Browsers do not, so a value of theirs may end with one. */
+const PARAMETER = /;\s*([\w*-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"(?=\s*(?:;|$))|"([^"]*)"|([^;\s]*))/g;
 
 /** The body, and its content type. */
 export function toMultipart(form: FormData): [Uint8Array, string] {
@@ -43,19 +46,25 @@ function malformed(reason: string): never {
 
 export function fromMultipart(bytes: Uint8Array, boundary: string | undefined): FormData {
   if (!boundary) malformed("its content type has no boundary");
-  const delimiter = latin1(`\r\n--${boundary}`);
   const entries: Entry[] = [];
-  const first = engine.indexOfBytes(bytes, delimiter.subarray(2), 0);
+  const first = engine.indexOfBytes(bytes, latin1(`--${boundary}`), 0);
   if (first < 0) malformed("the boundary does not occur");
-  for (let at = first + boundary.length + 2; bytes[at] !== DASH || bytes[at + 1] !== DASH; ) {
+  let at = first + boundary.length + 2;
+  // As in workerd, the lines of a form may end without a carriage return.
+  const isBare = bytes[at] === LF;
+  const lineEnd = isBare ? "\n" : "\r\n";
+  const emptyLine = isBare ? BARE_EMPTY_LINE : EMPTY_LINE;
+  const delimiter = latin1(`${lineEnd}--${boundary}`);
+  while (bytes[at] !== DASH || bytes[at + 1] !== DASH) {
     const end = engine.indexOfBytes(bytes, delimiter, at);
-    const headEnd = engine.indexOfBytes(bytes, EMPTY_LINE, at);
-    if (bytes[at] !== CR || bytes[at + 1] !== LF || headEnd < 0 || end < headEnd + 2) malformed("a part is cut off");
-    const head = lenientText(bytes.subarray(at + 2, headEnd));
-    const contents = bytes.subarray(headEnd + 4, end);
+    const headEnd = engine.indexOfBytes(bytes, emptyLine, at);
+    const endsLine = isBare ? bytes[at] === LF : bytes[at] === CR && bytes[at + 1] === LF;
+    if (!endsLine || headEnd < 0 || end < headEnd + lineEnd.length) malformed("a part is cut off");
+    const head = lenientText(bytes.subarray(at + lineEnd.length, headEnd));
+    const contents = bytes.subarray(headEnd + emptyLine.length, end);
     const plain = PLAIN_HEAD.exec(head);
     entries.push(plain ? entryOf(plain[1]!, contents, plain[2], plain[3]) : parsePart(head, contents));
-    at = end + boundary.length + 4;
+    at = end + delimiter.length;
   }
   return formWith(entries);
 }
@@ -67,14 +76,15 @@ function entryOf(name: string, contents: Uint8Array, filename: string | undefine
 
 function parsePart(head: string, raw: Uint8Array): Entry {
   const headers = new Map<string, string>();
-  for (const line of head.split("\r\n")) {
+  for (const line of head.split(/\r?\n/)) {
     const colon = line.indexOf(":");
     if (colon < 0) malformed("a part has an invalid header");
     headers.set(trimmed(line.slice(0, colon)).toLowerCase(), trimmed(line.slice(colon + 1)));
   }
   const disposition = headers.get("content-disposition") ?? "";
   const parameters = new Map<string, string>();
-  for (const [, key, inQuotes, plain] of disposition.matchAll(/;\s*([\w*-]+)=(?:"([^"]*)"|([^;\s]*))/g)) {
+  for (const [, key, escaped, literal, plain] of disposition.matchAll(PARAMETER)) {
+    const inQuotes = escaped?.replace(/\\(["\\])/g, "$1") ?? literal;
     parameters.set(key!.toLowerCase(), inQuotes?.replace(/%(0A|0D|22)/gi, decodeURIComponent) ?? plain!);
   }
   const name = parameters.get("name");

@@ -48,6 +48,7 @@ export const PROVIDED: readonly Provided[] = [
   { module: "web/request.js", globals: ["Request"] },
   { module: "web/response.js", globals: ["Response"] },
   { module: "web/fetch.js", globals: ["fetch"] },
+  { module: "web/image-data.js", globals: ["ImageData"] },
   { module: "web/scope.js", globals: ["self", "navigator", "Navigator"] },
   { module: "web/performance.js", globals: ["performance", "Performance", "PerformanceEntry", "PerformanceMark", "PerformanceMeasure"] },
 ];

@@ -1,7 +1,7 @@
 // The headers that `fetch` sends.
 
-/** The host writes these itself. */
-const OF_THE_HOST = ["host", "connection"];
+/** These describe one connection, so the host writes them itself. A proxy has them among the headers that it copies. */
+const OF_THE_HOST = ["host", "connection", "keep-alive", "proxy-connection", "proxy-authenticate", "proxy-authorization", "transfer-encoding", "http2-settings"];
 const CONDITIONAL = ["if-modified-since", "if-none-match", "if-unmodified-since", "if-match", "if-range"];
 
 /** Those of the request, and what its options add. */
@@ -9,6 +9,8 @@ export function headersOf(request: Request): Headers {
   const headers = new Headers(request.headers);
   const supply = (name: string, value: string) => headers.has(name) || headers.set(name, value);
   for (const name of OF_THE_HOST) headers.delete(name);
+  // Some clients offer h2c with every request. Code that asks for a WebSocket gets the host's refusal.
+  if (headers.get("upgrade")?.toLowerCase() !== "websocket") headers.delete("upgrade");
   supply("accept", "*/*");
   supply("user-agent", "Stead");
   if (headers.has("range")) supply("accept-encoding", "identity");

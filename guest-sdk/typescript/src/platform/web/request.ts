@@ -6,12 +6,12 @@ import { TOKEN } from "./mime.js";
 
 /** The options with a fixed choice of values. The first is the default. Only `redirect` matters outside a browser. */
 const CHOICES = {
-  mode: ["cors", "same-origin", "no-cors"],
+  mode: ["cors", "same-origin", "no-cors", "navigate"],
   credentials: ["same-origin", "omit", "include"],
   cache: ["default", "no-store", "reload", "no-cache", "force-cache", "only-if-cached"],
   redirect: ["follow", "error", "manual"],
   priority: ["auto", "high", "low"],
-  duplex: ["half"],
+  duplex: ["half", "full"],
   referrerPolicy: [
     "",
     "no-referrer",
@@ -60,10 +60,10 @@ function methodOf(value: unknown): string {
 /** The state of a handler's request inherits some of its fields. */
 const fieldsOf = (state: State): State => ({ ...state, redirect: state.redirect, followed: state.followed });
 
+/** As in workerd, the rules that only protect a browser do not apply, and a stream needs no `duplex`. */
 function stateFrom(input: unknown, init: Partial<RequestInit & Record<Choice, unknown>>): State {
   const source = input instanceof Request ? stateOf(input) : undefined;
   const url = source ? undefined : urlOf(input);
-  if (url?.username || url?.password) throw new TypeError("a Request cannot have a URL with credentials: send the header authorization");
   const { body = null, headers, method, signal, referrer, integrity, keepalive } = init;
   const fields = fieldsFrom(headers === undefined ? source?.headers : headers);
   const state: State = { ...DEFAULTS, url: url?.href ?? "", followed: null, content: null, ...(source && fieldsOf(source)), headers: new Headers(INTERNAL, fields) };
@@ -73,19 +73,17 @@ function stateFrom(input: unknown, init: Partial<RequestInit & Record<Choice, un
   }
   if (init.window !== undefined && init.window !== null) throw new TypeError("the option window must be null");
   if (method !== undefined) state.method = methodOf(method);
-  if (referrer !== undefined) state.referrer = `${referrer}` && urlOf(referrer).href;
+  if (referrer !== undefined) state.referrer = `${referrer}` && (URL.parse(referrer)?.href ?? DEFAULTS.referrer);
   if (integrity !== undefined) state.integrity = `${integrity}`;
   if (keepalive !== undefined) state.keepalive = Boolean(keepalive);
   if (signal !== undefined) state.followed = signal;
   if (signal !== undefined && signal !== null && !(isObject(signal) && "aborted" in signal)) throw new TypeError("the option signal must be an AbortSignal");
   if (state.cache === "only-if-cached" && state.mode !== "same-origin") throw new TypeError('the cache "only-if-cached" needs the mode "same-origin"');
-  if (state.mode === "no-cors" && !/^(GET|HEAD|POST)$/.test(state.method)) throw new TypeError(`the mode "no-cors" does not allow ${state.method}`);
-  if ((body !== null || state.content) && /^(GET|HEAD)$/.test(state.method)) throw new TypeError("Request with GET/HEAD method cannot have body.");
+  const takesNoBody = /^(GET|HEAD)$/.test(state.method);
+  // In workerd, `body: null` removes the body of the source. Here it does where the standard would throw.
+  if (init.body === null && (takesNoBody || state.content?.isUsed)) state.content = null;
+  if ((body !== null || state.content) && takesNoBody) throw new TypeError("Request with GET/HEAD method cannot have body.");
   state.content = body === null ? (state.content?.move() ?? null) : extract(body, fields);
-  if (body !== null && !state.content!.bytes) {
-    if (init.duplex === undefined) throw new TypeError('a Request whose body is a stream needs the option duplex: "half"');
-    if (state.keepalive) throw new TypeError("a Request whose body is a stream cannot have the option keepalive");
-  }
   return state;
 }
 

@@ -1,5 +1,5 @@
 import { Body, Content, extract, type Message } from "./body.js";
-import type { Fields } from "./fields.js";
+import { type Fields, noFields } from "./fields.js";
 import { copyOf, fieldsFrom, fieldsIn, freeze, Headers } from "./headers.js";
 import { dictionary, expose, INSPECT, INTERNAL, required } from "./idl.js";
 import { NULL_BODY, REDIRECTS } from "./statuses.js";
@@ -64,7 +64,9 @@ export class Response extends Body {
     if (status !== 200 || statusText !== "") {
       state.statusText = `${statusText}`;
       if (state.status < 200 || state.status > 599) throw new RangeError(`the status of a Response must be 200 to 599, not ${status}`);
-      if (!/^[\t -~\x80-\xff]*$/.test(state.statusText)) throw new TypeError("the statusText of a Response has a character that HTTP forbids");
+      if (!/^[\t -~\x80-\uffff]*$/.test(state.statusText)) throw new TypeError("the statusText of a Response has a character that HTTP forbids");
+      // As in workerd, an empty body counts as none.
+      if (body !== null && NULL_BODY.includes(state.status) && extract(body, noFields()).bytes?.length === 0) body = null;
       if (body !== null) mustAllowBody(state.status);
     }
     if (body !== null) state.content = extract(body, state.fields);

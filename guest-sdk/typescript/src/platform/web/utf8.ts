@@ -1,5 +1,7 @@
 // UTF-8 that may be damaged or cut off.
 
+import { utf8 } from "#codec";
+
 export { lenientText } from "#codec";
 
 /** The bytes of the character that begins with this one; 0 if none does. */
@@ -33,6 +35,11 @@ export function unfinished(bytes: Uint8Array): number {
 
 export function withoutMark(text: string): string {
   return text.charCodeAt(0) === 0xfeff ? text.slice(1) : text;
+}
+
+/** A header's value with one character for each byte. As in workerd, a value beyond Latin-1 is sent as UTF-8. */
+export function headerBytes(value: string): string {
+  return /[\u0100-\uffff]/.test(value) ? fromCodes(utf8(value)) : value;
 }
 
 /** A character for each code. */

@@ -11,7 +11,7 @@ export function headersAreSortedAndCombined() {
   return [...seen, Object.fromEntries(new Headers(headers)), [...new Headers({ z: undefined }).values()]];
 }
 
-export const badHeadersAreRefused = () => [{ "a b": "" }, { "": "" }, { a: "1\n2" }, { a: "\0" }, { a: "€" }, [["a"]], null, "a"].map((init) => attempt(() => new Headers(init)));
+export const badHeadersAreRefused = () => [{ "a b": "" }, { "": "" }, { a: "1\n2" }, { a: "\0" }, [["a"]], null, "a"].map((init) => attempt(() => new Headers(init)));
 
 export async function blobsJoinAndSlice() {
   const source = bytes(0x62, 0x63);
@@ -76,7 +76,7 @@ export const responsesHaveTheirFields = () =>
     () => Response.json({ a: 1 }, { status: 201 }),
     () => Response.redirect(URL_A, 307),
     () => Response.error(),
-    () => new Response("", { status: 204 }),
+    () => new Response("a", { status: 204 }),
     () => new Response("", { status: 101 }),
     () => new Response("", { statusText: "\n" }),
     () => Response.json(undefined),
@@ -98,13 +98,11 @@ export const requestsHaveTheirFields = () =>
     [new Request(URL_A, { headers: { a: "1" }, method: "PUT" }), { headers: { b: "2" } }],
     [URL_A, { method: "POST", body: streamOf(), duplex: "half" }],
     ["/relative"],
-    ["https://u:p@a.example"],
     [URL_A, { body: "a" }],
     [URL_A, { method: "TRACE" }],
     [URL_A, { method: "a b" }],
     [URL_A, { redirect: "no" }],
     [URL_A, { signal: 1 }],
-    [URL_A, { method: "POST", body: streamOf() }],
   ].map((values) =>
     attempt(() => {
       const request = new Request(...values);
