@@ -7,15 +7,17 @@ import type { Loop } from "../../loop.js";
 import { Task } from "../../loop/task.js";
 import { DECODED } from "../web/decoded.js";
 import { forgetLengths, isLengthOfOther } from "../web/lengths.js";
+import { chunkOf } from "../web/idl.js";
 import { NULL_BODY } from "../web/statuses.js";
 import { HttpContext } from "./context.js";
 import { sendEffects } from "./effects.js";
+import { WITH_BINDINGS } from "./env.js";
 import { HandlerRequest, HandlerResponse, type Header, headerOf } from "./wire.js";
 
 /** A Hono app, or any other object with such a method. */
-export interface App {
+export interface App<Env = HttpContext> {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- each framework has its own type for the context of an execution
-  fetch(request: Request, env: HttpContext, execution: any): Response | Promise<Response>;
+  fetch(request: Request, env: Env, execution: any): Response | Promise<Response>;
 }
 
 type Stream = ReadableStream<Uint8Array>;
@@ -38,7 +40,8 @@ export async function respond(app: App, context: HttpContext, { payload }: Comma
   const received = method === "GET" || method === "HEAD" ? undefined : head.more ? bodyOf(head.body, running) : head.body;
   const request = requestOf(method, `${head.scheme}://${head.authority}${head.target}`, payload, received, running);
   try {
-    const response: unknown = await app.fetch(request, context, context);
+    const env = new Proxy<HttpContext>(context, WITH_BINDINGS);
+    const response: unknown = await app.fetch(request, env, env);
     if (!(response instanceof Response)) throw new TypeError(`the handler's fetch must return a Response, not ${response === null ? "null" : typeof response}`);
     const encoded = !HttpContext.pending(context) && encodedText(response, WHOLE_CHARACTERS_MAX);
     if (encoded) return { tag: "reply", val: encoded };
@@ -123,8 +126,7 @@ async function sendStream(send: Send, head: Partial<HandlerResponse>, body: Stre
     await send(head);
     if (!head.more) return cancel();
     for (let read = await reader.read(); !read.done; read = await reader.read()) {
-      if (!(read.value instanceof Uint8Array)) throw new TypeError("the stream of a Response must give Uint8Arrays; encode text with a TextEncoder");
-      await sendBytes(send, read.value, true);
+      await sendBytes(send, chunkOf(read.value, "a Response"), true);
     }
     // A body that was cut short must not look complete.
     signal.throwIfAborted();

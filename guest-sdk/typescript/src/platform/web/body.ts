@@ -8,7 +8,8 @@ import { noteLength } from "./lengths.js";
 import type { Fields } from "./fields.js";
 import { FormData, formWith } from "./form-data.js";
 import type { Headers } from "./headers.js";
-import { bytesOf, expose, isBufferSource, isObject, joined } from "./idl.js";
+import { bytesOf, chunkOf, expose, isBufferSource, isObject, joined } from "./idl.js";
+import { withLengthOf } from "./received-lengths.js";
 import { contentType, mimeText, trimmed } from "./mime.js";
 import { fromMultipart, toMultipart } from "./multipart.js";
 import { URLSearchParams } from "./search-params.js";
@@ -65,8 +66,8 @@ export class Content {
     if (!this.made) return new Content(this.bytes!);
     const [kept, given] = this.made.tee();
     if (DECODED.has(this.made)) DECODED.add(kept).add(given);
-    this.made = kept;
-    return new Content(this.bytes ?? given);
+    this.made = withLengthOf(this.made, kept);
+    return new Content(this.bytes ?? withLengthOf(kept, given));
   }
 
   /** Leaves this one used. */
@@ -77,7 +78,7 @@ export class Content {
       void this.made?.getReader().cancel();
       return new Content(this.bytes);
     }
-    return new Content(this.made!.pipeThrough(new TransformStream<Uint8Array, Uint8Array>()));
+    return new Content(withLengthOf(this.made!, this.made!.pipeThrough(new TransformStream<Uint8Array, Uint8Array>())));
   }
 
   /** The result may be `bytes`. */
@@ -93,8 +94,7 @@ async function readAll(stream: Stream): Promise<Uint8Array> {
   for (const reader = stream.getReader(); ; ) {
     const { done, value } = await reader.read();
     if (done) return joined(chunks);
-    if (!(value instanceof Uint8Array)) throw new TypeError("the stream of a body must give Uint8Arrays");
-    chunks.push(value);
+    chunks.push(chunkOf(value, "a body"));
   }
 }
 

@@ -1,6 +1,6 @@
 // The global `fetch` of actions.
 //
-// A request's stream is read to its end before the request is sent. The `user-agent` is `Stead`, and `statusText` is
+// A request's stream is sent while it is read (`upload.ts`). The `user-agent` is `Stead`, and `statusText` is
 // the standard phrase of the status. A response that the host has decompressed has no `content-encoding` and no
 // `content-length`.
 
