@@ -25,6 +25,7 @@ from stead._aio import json_depth
 from stead._aio.exchange import App, Exchange
 from stead._aio.lifespan import Lifespan
 from stead._aio.messages import HandlerRequest, HandlerResponse
+from stead._aio.wsgi import Adapter, is_wsgi
 from stead._contract import Entry
 from stead.action import Action
 from stead.context import ActionContext, AsyncActionContext
@@ -130,10 +131,10 @@ def serve(
 
 def _handler(app: App, name: str, root_path: str) -> type[Action]:
     """To the rest of the SDK, a handler is an action with one method."""
-    code = getattr(app, "__code__", None) or getattr(type(app).__call__, "__code__", None)
-    if not callable(app) or (code is not None and "start_response" in code.co_varnames[: code.co_argcount]):
+    if not callable(app) or is_wsgi(app):
         raise TypeError(
-            f"{app!r} is no ASGI application: use FastAPI, Starlette or `async def app(scope, receive, send)`"
+            f"{app!r} is no ASGI application: use FastAPI, Starlette or `async def app(scope, receive, send)`, or give "
+            "a WSGI application to stead.wsgi.serve"
         )
 
     class Handles(Service, name=name):
@@ -142,7 +143,7 @@ def _handler(app: App, name: str, root_path: str) -> type[Action]:
             raise NotImplementedError
 
     class Handler(Action, Handles):
-        _app = staticmethod(app)
+        _app: Any = staticmethod(app.app if isinstance(app, Adapter) else app)
 
         def __init__(self) -> None:
             self._lifespan = Lifespan(app)

@@ -253,18 +253,63 @@ class Loop(Base):  # type: ignore[misc]
         def run() -> None:
             if future.cancelled():
                 return
-            self._will_wait()
-            self.is_in_executor = True
             try:
-                with no_running_loop():
-                    future.set_result(function(*arguments))
+                with self.as_executor():
+                    result = function(*arguments)
+            except asyncio.CancelledError:
+                future.cancel()
             except Exception as error:
-                future.set_exception(RuntimeError(repr(error)) if isinstance(error, StopIteration) else error)
-            finally:
-                self.is_in_executor = False
+                # Tasks run while the function waits, and may cancel the future.
+                if not future.cancelled():
+                    future.set_exception(RuntimeError(repr(error)) if isinstance(error, StopIteration) else error)
+            else:
+                if not future.cancelled():
+                    future.set_result(result)
 
         self.call_soon(run)
         return future
+
+    @contextmanager
+    def as_executor(self) -> Iterator[None]:
+        """For code that believes that it has a thread of its own."""
+        self._will_wait()
+        was_in_executor = self.is_in_executor
+        task = asyncio.current_task(self)
+        if task is not None:
+            asyncio._leave_task(self, task)
+        self.is_in_executor = True
+        try:
+            with no_running_loop():
+                yield
+        finally:
+            self.is_in_executor = was_in_executor
+            if task is not None:
+                asyncio._enter_task(self, task)
+
+    def run_until(self, is_done: Callable[[], bool], timeout: float | None) -> bool:
+        """Runs the tasks while code in the executor waits. False after the timeout, or if nothing is left to run."""
+        expired = asyncio.Event()
+        timer = None if timeout is None else self.call_later(timeout, expired.set)
+        ready_before = len(self._ready)
+        waited_in_place = self.waits_in_place
+        self.is_in_executor = self.waits_in_place = False
+        asyncio._set_running_loop(self)
+        try:
+            while not (is_done() or expired.is_set()) and (self._ready or self._scheduled or _tasks.unfinished):
+                if self._stopping:
+                    self._report("the action has ended, so waiting code in an executor is cancelled: await it")
+                    raise asyncio.CancelledError
+                self._run_once()
+            return is_done()
+        finally:
+            asyncio._set_running_loop(None)
+            self.is_in_executor = True
+            self.waits_in_place = waited_in_place
+            if timer is not None:
+                timer.cancel()
+            # The interrupted turn has counted its callbacks, and will take so many.
+            while len(self._ready) < ready_before:
+                self.call_soon(lambda: None)
 
     async def getaddrinfo(self, host: Any, port: Any, *, flags: int = 0, **_: Any) -> list[Any]:
         """The name stays a name, for the host to check against the grants."""

@@ -6,12 +6,13 @@ from collections import deque
 from collections.abc import Iterable, Mapping
 from contextlib import closing
 from json import dumps
-from typing import Any, TypedDict, Unpack
+from typing import Any, TypedDict, Unpack, cast
 from urllib.parse import quote, urlencode
 
 from stead import asgi
 from stead._aio.exchange import App
 from stead._aio.messages import HandlerRequest, HandlerResponse, Header
+from stead._aio.wsgi import Adapter, WsgiApp, is_wsgi
 from stead._contract import Effect, Entry, Reply
 from stead.function import FUNCTIONS
 from stead.http import Headers, HttpResponse
@@ -68,7 +69,7 @@ def fetch(url: str, path: str, sending: Sending) -> HttpResponse:
 
 
 class HttpScenario(ActionScenario[Any]):
-    """One instance of an ASGI application, with stand-ins for the functions that it calls."""
+    """One instance of a web application, with stand-ins for the functions that it calls."""
 
     def __init__(self, function: type[Any]) -> None:
         super().__init__(function)
@@ -96,10 +97,11 @@ class HttpScenario(ActionScenario[Any]):
         return _response(sent[0].status, lines, b"".join(each.body for each in sent if has_body))
 
 
-def http_scenario(app: App) -> HttpScenario:
-    """An ASGI application under test, at the prefix that `asgi.serve` has given it, or else at `/`."""
+def http_scenario(app: App | WsgiApp) -> HttpScenario:
+    """An ASGI or WSGI application under test, at the prefix that `serve` has given it, or else at `/`."""
     handler = next((each for each in FUNCTIONS.values() if getattr(each, "_app", None) is app), None)
     if handler is None:
-        handler = asgi._handler(app, "stead.Scenario", "")
+        served = Adapter(cast(WsgiApp, app)) if is_wsgi(app) else cast(App, app)
+        handler = asgi._handler(served, "stead.Scenario", "")
         del FUNCTIONS[handler._declared.service]
     return HttpScenario(handler)

@@ -117,7 +117,7 @@ def _check() -> None:
     if not FUNCTIONS:
         raise TypeError(
             "the module has no functions: import or define a class that inherits from a kind and a service, or give a web "
-            "application to stead.asgi.serve"
+            "application to stead.asgi.serve or stead.wsgi.serve"
         )
     for function in FUNCTIONS.values():
         match function._kind:

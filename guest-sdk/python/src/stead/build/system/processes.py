@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import _thread
 import errno
 from typing import Any, NoReturn
+
+from stead import _threads
 
 
 def _no_process(*_: Any, **__: Any) -> NoReturn:
@@ -11,9 +14,11 @@ def _no_process(*_: Any, **__: Any) -> NoReturn:
 
 
 def _no_thread(*_: Any, **__: Any) -> NoReturn:
-    raise RuntimeError(
-        "a function cannot start a thread: an action has asyncio's tasks, and ctx.effect gives work away"
-    )
+    _threads.refuse("start a thread")
+
+
+def install() -> None:
+    vars(_thread).update(start_new=_no_thread, start_new_thread=_no_thread, start_joinable_thread=_no_thread)
 
 
 def adjust(module: Any) -> None:
@@ -22,3 +27,8 @@ def adjust(module: Any) -> None:
             module.Popen.__init__ = _no_process
         case "threading":
             module.Thread.start = _no_thread
+            setattr(*_threads.for_conditions(module))
+        case "concurrent.futures.thread":
+            setattr(*_threads.for_pools(module))
+        case "multiprocessing.process":
+            module.BaseProcess.start = _no_process
