@@ -3,14 +3,23 @@
 from __future__ import annotations
 
 import codecs
-from collections.abc import AsyncIterator, Iterator
+import io
+from collections import deque
+from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Self
+from typing import Any, Self
 
 from stead import _host, _tasks
 from stead._contract import Entry
 from stead.call import Metadata
 from stead.rejection import Code, Rejected
+
+#: The body of a request. A file is an iterable too.
+Body = bytes | str | Iterable[bytes] | AsyncIterable[bytes] | None
+
+#: The most that the host sends or receives in one piece.
+WHOLE_BYTES_MAX = 16 << 20
+PIECE_BYTES = 1 << 18
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -71,8 +80,11 @@ class Download(_tasks.Reader):
 
     def __init__(self, request: HttpRequest) -> None:
         self._body = 0
-        self._body = _tasks.host().start_open(request)
+        self._body = self._send(request)
         self._pending = _tasks.Pending(self._body)
+
+    def _send(self, request: HttpRequest) -> int:
+        return _tasks.host().start_open(request)
 
     def _start(self) -> int:
         if not self._body:
@@ -89,14 +101,112 @@ class Download(_tasks.Reader):
     __del__ = close
 
 
+class Upload(Download):
+    """A request whose body is written piece by piece. To close it before the end breaks the request off."""
+
+    __slots__ = ("is_refused", "_unsent", "_writing")
+
+    def __init__(self, request: HttpRequest) -> None:
+        #: Whether the request takes no more of its body. The response, or its error, says why.
+        self.is_refused = False
+        self._unsent: deque[bytes | None] = deque()
+        self._writing: _tasks.Pending | None = None
+        super().__init__(request)
+
+    def _send(self, request: HttpRequest) -> int:
+        return _tasks.host().start_upload(request)
+
+    def add(self, piece: bytes | None) -> None:
+        """None ends the body."""
+        if not self.is_refused:
+            self._unsent.append(piece)
+
+    def flush(self) -> _tasks.Pending | None:
+        """Starts the next write. Returns what to wait for before the next call, or None if all has left."""
+        if self._writing is not None and not self._writing.is_done:
+            return self._writing
+        written = self._writing
+        self._writing = None
+        try:
+            if written is not None:
+                written.result()
+            if self._unsent:
+                self._writing = _tasks.Pending(_tasks.host().start_write(self._body, self._unsent.popleft()))
+        except Rejected as rejected:
+            if rejected.code != Code.FAILED_PRECONDITION:
+                self.close()
+                raise
+            self.is_refused = True
+            self._unsent.clear()
+        return self._writing
+
+    def write(self, data: Any) -> None:
+        """None ends the body."""
+        for pending in self._writes(data):
+            pending.block()
+
+    async def awrite(self, data: Any) -> None:
+        for pending in self._writes(data):
+            await pending.done()
+
+    def _writes(self, data: Any) -> Iterator[_tasks.Pending]:
+        for piece in [None] if data is None else pieces_of(data):
+            self.add(piece)
+            yield from iter(self.flush, None)
+
+    def close(self) -> None:
+        if self._writing is not None:
+            self._writing.cancel()
+        self._unsent.clear()
+        super().close()
+
+
+def pieces_of(data: Any) -> Iterator[bytes]:
+    view = memoryview(data).cast("B")
+    for at in range(0, len(view), PIECE_BYTES):
+        yield bytes(view[at : at + PIECE_BYTES])
+
+
+def is_streamed(body: Body) -> bool:
+    """Whether the host cannot take the body of a request in one piece."""
+    if isinstance(body, bytes | bytearray | memoryview):
+        return len(body) > WHOLE_BYTES_MAX
+    return not (body is None or isinstance(body, str))
+
+
+def _source(body: Any) -> tuple[Any, int | None]:
+    """The parts of a streamed body, and its length if that is known. Object stores demand one."""
+    if isinstance(body, bytes | bytearray | memoryview):
+        return [body], memoryview(body).nbytes
+    if isinstance(body, Mapping | io.TextIOBase) or not isinstance(body, Iterable | AsyncIterable):
+        kind = type(body).__name__
+        raise TypeError(f"the body of a request is bytes, text, a binary file or an iterable of bytes, not a {kind}")
+    file: Any = body
+    if isinstance(body, AsyncIterable) or not hasattr(file, "read"):
+        return body, None
+    length = None
+    if hasattr(file, "seekable") and file.seekable():
+        at = file.tell()
+        length = file.seek(0, io.SEEK_END) - at
+        file.seek(at)
+    return iter(lambda: file.read(PIECE_BYTES), b""), length
+
+
 class HttpStream:
     """A response whose body is read as it arrives. Open it with `with` and iterate over its pieces, or with `async with`
     and `async for`."""
 
     _head: HttpResponse
+    _has_sent_parts = False
 
-    def __init__(self, request: HttpRequest) -> None:
+    def __init__(self, request: HttpRequest, body: Body = None) -> None:
         self._request = request
+        #: The parts of the request's body, if that is streamed.
+        self._parts: Any = None
+        if is_streamed(body):
+            self._parts, length = _source(body)
+            if length is not None and "content-length" not in map(str.lower, request.headers):
+                request.headers["content-length"] = str(length)
         self._download: Download | None = None
         self._is_over = False
 
@@ -116,16 +226,60 @@ class HttpStream:
         return 200 <= self.status < 300
 
     def __enter__(self) -> Self:
-        download = Download(self._request)
-        return self._opened(download, download.read())
+        download = self._start()
+        try:
+            if isinstance(download, Upload):
+                for part in self._parts:
+                    download.write(memoryview(part))
+                    if download.is_refused:
+                        break
+                download.write(None)
+            return self._opened(download, download.read())
+        except BaseException:
+            download.close()
+            raise
 
     async def __aenter__(self) -> Self:
-        download = Download(self._request)
+        download = self._start()
         try:
+            if isinstance(download, Upload):
+                async for part in self._parts if isinstance(self._parts, AsyncIterable) else _each(self._parts):
+                    await download.awrite(memoryview(part))
+                    if download.is_refused:
+                        break
+                await download.awrite(None)
             return self._opened(download, await download.aread())
         except BaseException:
             download.close()
             raise
+
+    def _start(self) -> Download:
+        if self._parts is None:
+            return Download(self._request)
+        if self._has_sent_parts:
+            raise RuntimeError("a streamed body can be sent only once: call ctx.fetch_stream again with a new one")
+        self._has_sent_parts = True
+        return Upload(self._request)
+
+    def _whole(self) -> HttpResponse:
+        """Sends the request, and reads all of the response."""
+        body = io.BytesIO()
+        with self:
+            for piece in self:
+                _collect(body, piece)
+        return self._with_body(body.getvalue())
+
+    async def _awhole(self) -> HttpResponse:
+        body = io.BytesIO()
+        async with self:
+            async for piece in self:
+                _collect(body, piece)
+        return self._with_body(body.getvalue())
+
+    def _with_body(self, body: bytes) -> HttpResponse:
+        response = HttpResponse(self.status, body)
+        response.headers = self.headers
+        return response
 
     def _opened(self, download: Download, head: HttpResponse) -> Self:
         self._download, self._head, self._is_over = download, head, False
@@ -163,6 +317,18 @@ class HttpStream:
     def lines(self) -> Lines:
         """The lines of a body in UTF-8, without their ends, for `for` or `async for`."""
         return Lines(self)
+
+
+async def _each(parts: Iterable[bytes]) -> AsyncIterator[bytes]:
+    for part in parts:
+        yield part
+
+
+def _collect(body: io.BytesIO, piece: bytes) -> None:
+    if body.tell() + len(piece) > WHOLE_BYTES_MAX:
+        message = f"the response has more than {WHOLE_BYTES_MAX >> 20} MiB: read it with ctx.fetch_stream"
+        raise Rejected(Code.RESOURCE_EXHAUSTED, message)
+    body.write(piece)
 
 
 class Lines(Iterator[str], AsyncIterator[str]):

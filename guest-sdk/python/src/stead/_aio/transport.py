@@ -48,7 +48,7 @@ class Transport(asyncio.Transport):
         self._loop = loop
         self._protocol = protocol
         self._has_request = self._is_paused = self._is_waiting = self._is_closing = False
-        self._is_answered = self._has_ended = False
+        self._is_answered = self._has_ended = self._is_writing = False
         self._requested_in_turn = 0
         #: Ends the wait of a closed connection.
         self._flush: asyncio.TimerHandle | None = None
@@ -58,10 +58,34 @@ class Transport(asyncio.Transport):
     def write(self, data: Any) -> None:
         if self._is_closing or not data:
             return
-        self.connection.write(data)
+        try:
+            self.connection.write(data)
+        except Rejected as error:
+            self._end(error)
+            return
+        if not self._is_writing:
+            self._upload()
         if self.connection.has_request():
             self._has_request, self._requested_in_turn = True, self._loop.idle_turns
             self._read()
+
+    def _upload(self, _: object = None) -> None:
+        """Passes a large body on to the host, and pauses the protocol until that has taken it."""
+        if self._has_ended:
+            return
+        try:
+            pending = self.connection.flush()
+        except Rejected as error:
+            self._end(error)
+            return
+        was_writing = self._is_writing
+        self._is_writing = pending is not None
+        if pending is not None:
+            pending.future(self._loop).add_done_callback(self._upload)
+            if not was_writing:
+                self._protocol.pause_writing()
+        elif was_writing:
+            self._protocol.resume_writing()
 
     def _read(self) -> None:
         """Asks the host for the next part of the response, if the protocol wants it."""
@@ -136,6 +160,9 @@ class Transport(asyncio.Transport):
         if self._has_ended:
             return
         try:
+            while seconds > 0 and (writing := self.connection.flush()) is not None:
+                if not writing.block(seconds):
+                    seconds = 0
             pending = self.connection.pending()
             if pending.is_done or (seconds > 0 and pending.block(seconds)):
                 pending.result()
@@ -189,4 +216,4 @@ class Transport(asyncio.Transport):
         return 0, 0
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """Writing never has to wait."""
+        """A large body pauses the protocol for each piece, and a small one never does."""

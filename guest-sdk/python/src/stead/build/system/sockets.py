@@ -9,11 +9,14 @@ from __future__ import annotations
 import errno
 import io
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from importlib import import_module
 from typing import Any, NoReturn
 
 from stead._wire import ONLY_HTTP, Connection, network_error, unsupported
 from stead.build.system import files
+from stead.http import pieces_of
 from stead.rejection import Gone, Rejected
 
 native: Any = import_module("_socket")
@@ -63,7 +66,15 @@ class Socket:
         return self._connected().peer
 
     def send(self, data: Any, flags: int = 0) -> int:
-        return self._connected().write(data)
+        connection = self._connected()
+        with _as_network_errors():
+            for piece in pieces_of(data):
+                connection.write(piece)
+                while (pending := connection.flush()) is not None:
+                    if not pending.block(self.timeout or None):
+                        connection.close()
+                        raise TimeoutError(f"timed out: {connection.peer[0]} took no data within {self.timeout} s")
+        return memoryview(data).nbytes
 
     def sendall(self, data: Any, flags: int = 0) -> None:
         self.send(data)
@@ -79,15 +90,22 @@ class Socket:
         connection = self._connected()
         if wanted and not connection.is_over:
             self._has_read = True
-            try:
+            with _as_network_errors():
                 if not connection.pending().block(self.timeout or None):
                     raise TimeoutError(f"timed out: {connection.peer[0]} did not answer within {self.timeout} s")
                 self._unread = io.BytesIO(connection.take())
-            except Gone:
-                raise
-            except Rejected as rejected:
-                raise network_error(rejected) from rejected
         return self._unread
+
+    def expects_response(self) -> bool:
+        return self._connected().has_request()
+
+    def is_readable(self) -> bool:
+        """Whether `recv` would return at once. Sends the request, if that is complete."""
+        connection = self._connected()
+        if connection.is_over or self._unread.tell() < len(self._unread.getvalue()):
+            return True
+        with _as_network_errors():
+            return connection.has_request() and connection.pending().is_done
 
     def settimeout(self, timeout: float | None) -> None:
         self.timeout = timeout
@@ -127,6 +145,16 @@ class Socket:
             print(f"a request to {peer} was not sent: read its response, or close its connection", file=sys.stderr)
 
     bind = listen = _accept = connect_ex = detach = getsockname = getsockopt = sendto = recvfrom = unsupported
+
+
+@contextmanager
+def _as_network_errors() -> Iterator[None]:
+    try:
+        yield
+    except Gone:
+        raise
+    except Rejected as rejected:
+        raise network_error(rejected) from rejected
 
 
 def _getaddrinfo(host: Any, port: Any, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0) -> list[Any]:
