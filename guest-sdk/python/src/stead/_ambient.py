@@ -12,12 +12,13 @@ import os
 import random
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, date, datetime, tzinfo
 from types import FrameType
 from typing import Any
 
 from stead import _uuids
+from stead._contract import Entry
 from stead._random import MASK, split_mix
 
 #: Keeps these numbers apart from those of `ctx.random()` with the same seed.
@@ -58,6 +59,10 @@ class Ambient:
 current: Ambient | None = None
 #: A component counts the calls of its host. A generator without a seed of the user's gets a new one in each.
 call = 0
+#: The metadata of the present call, which has the settings.
+metadata: Sequence[Entry] = ()
+#: Each removes something that the next call must not see.
+before_next_call: list[Callable[[], None]] = []
 #: What `time.sleep` does without an `Ambient`.
 sleep: Callable[[float], None] = time.sleep
 #: While the modules of a component are imported: what `os.urandom` has returned.
@@ -74,6 +79,14 @@ _Twister: Any = random.Random.__mro__[1]
 _replaced: list[Any] = []
 #: Holds what belongs to no `Ambient` with a seed while one is in use.
 _outside = Ambient(None, None)
+
+
+def begin_call(its_metadata: Sequence[Entry] = ()) -> None:
+    global call, metadata
+    call += 1
+    metadata = its_metadata
+    while before_next_call:
+        before_next_call.pop()()
 
 
 def use(ambient: Ambient | None) -> Ambient | None:

@@ -22,6 +22,10 @@ SENDERS = re.compile(
     r"|aiohttp\.(request|ClientSession)"
 )
 MENTIONED = re.compile("|".join(rf"""[."']{name}\b""" for names in METHODS.values() for name in names) + "|Action")
+#: A project reads the environment, which has the secrets, or declares secrets for a package that does.
+READS_ENVIRONMENT = re.compile(
+    r"""\b(os\.environb?|from os import .*environ|getenv|BaseSettings|from_prefixed_env)\b|["']secrets["']:"""
+)
 CONTEXTS = "ActionContext", "AsyncActionContext"
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
@@ -43,6 +47,8 @@ class Uses:
         # Parsing takes long, and most modules of packages have nothing to find.
         if not is_own and not MENTIONED.search(source):
             return
+        if is_own and READS_ENVIRONMENT.search(source):
+            self._read.add("secret")
         try:
             tree = ast.parse(source)
         except (SyntaxError, ValueError, RecursionError):

@@ -5,15 +5,17 @@ from __future__ import annotations
 import asyncio
 import itertools
 import math
+import os
 import ssl
 import sys
+import threading
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib import import_module
 from typing import Any
 
-from stead import _tasks
+from stead import _environment, _tasks, _threads
 from stead._aio import threads
 from stead._aio.loop import Loop, no_running_loop
 from stead._aio.tls import wrap_bio
@@ -56,6 +58,8 @@ class FakeTasks:
         self._tasks: dict[int, Task] = {}
         #: The pieces of each open body, and when its time is over.
         self._bodies: dict[int, tuple[Iterator[bytes], float]] = {}
+        #: The requests whose bodies have not ended, with their pieces. A stand-in gets a body whole.
+        self._uploads: dict[int, tuple[HttpRequest, list[bytes]]] = {}
         #: The task that waits until the caller has gone.
         self._watch: int | None = None
         self._loop: StandInLoop | None = None
@@ -91,14 +95,34 @@ class FakeTasks:
         return self._start(lambda: self._host.fetch(request), self._limit_ms(request.timeout_ms))
 
     def start_open(self, request: HttpRequest) -> int:
+        number = next(NUMBERS)
+        self._open(number, request)
+        return number
+
+    def _open(self, number: int, request: HttpRequest) -> None:
         def head() -> HttpResponse:
             response, pieces = self._host.open(request)
             self._bodies[number] = pieces, limit_ms
             return response
 
         limit_ms = self._limit_ms(request.timeout_ms)
-        number = self._start(head, limit_ms)
+        self._tasks[number] = Task(self._host.slept_ms, head, limit_ms)
+
+    def start_upload(self, request: HttpRequest) -> int:
+        number = next(NUMBERS)
+        self._uploads[number] = request, [request.body]
         return number
+
+    def start_write(self, upload: int, piece: bytes | None) -> int:
+        if upload not in self._uploads:
+            raise Rejected(Code.FAILED_PRECONDITION, "the request takes no more")
+        request, pieces = self._uploads[upload]
+        if piece is None:
+            del self._uploads[upload]
+            self._open(upload, replace(request, body=b"".join(pieces)))
+        else:
+            pieces.append(piece)
+        return self._start(lambda: None)
 
     def start_read(self, body: int) -> int:
         if body not in self._bodies:
@@ -108,6 +132,7 @@ class FakeTasks:
 
     def close(self, body: int) -> None:
         self._bodies.pop(body, None)
+        self._uploads.pop(body, None)
 
     def cancel(self, task: int) -> None:
         self._tasks.pop(task, None)
@@ -153,12 +178,15 @@ class FakeTasks:
 
     @contextmanager
     def standing_in(self) -> Iterator[None]:
-        """Also adjusts asyncio, anyio and ssl, as a component does."""
+        """Also adjusts asyncio, anyio, ssl, threads and the environment, as a component does."""
         replaced: list[tuple[Any, str, Any]] = [
             (self._host, "tasks", self),
             (asyncio, "new_event_loop", Loop),
             (asyncio.events, "new_event_loop", Loop),
             (ssl.SSLContext, "wrap_bio", wrap_bio),
+            (os.environ, "_data", _environment.Variables(vars(os.environ)["_data"])),
+            _threads.for_pools(import_module("concurrent.futures.thread")),
+            _threads.for_conditions(threading),
         ]
         if "anyio" in sys.modules:
             replaced += threads.replacements(import_module(threads.BACKEND))

@@ -1,5 +1,5 @@
-"""The files of a function, which cannot be written. They come from the build while modules are imported, and later from an
-archive in the component's memory."""
+"""The files of a function. They come from the build while modules are imported, and later from an archive in the
+component's memory. Only those of `temporary` can be written."""
 
 from __future__ import annotations
 
@@ -14,12 +14,26 @@ import zlib
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn, Self
 
-from stead.build.system import BYTECODE, CONSUMED, EXCLUDED, HELD, IMPORTED, NO_ROOM, PART_BYTES, PLAIN, Entry
+from stead.build.system import (
+    BYTECODE,
+    CONSUMED,
+    EXCLUDED,
+    HELD,
+    IMPORTED,
+    NO_ROOM,
+    PART_BYTES,
+    PLAIN,
+    Entry,
+    temporary,
+)
 
 Ask = Callable[[str, bytes], bytes | None]
 
 #: In place of a size.
 FOLDER = -1
+
+#: By the letter in the mode of `open`.
+OPEN_FLAGS = {"r": 0, "w": os.O_CREAT | os.O_TRUNC, "x": os.O_CREAT | os.O_EXCL, "a": os.O_CREAT | os.O_APPEND}
 
 INCLUDE = "name it in `[tool.stead] include` of pyproject.toml"
 ABSENT = {
@@ -154,8 +168,24 @@ def _size(file: Any) -> int:
     return size
 
 
-def _read_only(file: Any, *_: Any, **__: Any) -> NoReturn:
-    raise PermissionError(errno.EROFS, f"{file} cannot be written: a function keeps its data in entities")
+def _is_temporary(file: Any) -> bool:
+    """The project may have a folder `tmp` too, whose files can still be read."""
+    if isinstance(file, int):
+        return True
+    path = absolute(file)
+    return temporary.covers(path) and (temporary.find(path) is not None or current.size(path) is None)
+
+
+def _writable(file: Any) -> str:
+    path = absolute(file)
+    if not temporary.covers(path):
+        advice = f"a function keeps its data in entities, and temporary files in {temporary.ROOT}"
+        raise PermissionError(errno.EROFS, f"{file} cannot be written: {advice}")
+    return path
+
+
+def _node(file: Any) -> temporary.Node:
+    return temporary.descriptor(file).node if isinstance(file, int) else temporary.existing(_writable(file))
 
 
 class File(io.BytesIO):
@@ -194,26 +224,74 @@ def open(
 ) -> Any:
     if file == os.devnull:
         return Null() if "b" in mode else io.TextIOWrapper(Null(), encoding, errors, newline)
-    if set(mode) - set("rbt"):
-        _read_only(file)
-    if _size(file) == FOLDER:
+    if set(mode) - set("rbt") or _is_temporary(file):
+        opened = _open_temporary(file, mode, buffering, closefd, opener or _open_descriptor)
+    elif _size(file) == FOLDER:
         raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), os.fspath(file))
-    opened = File(current.read(absolute(file)))
-    opened.name = os.fspath(file)
+    else:
+        opened = File(current.read(absolute(file)))
+        opened.name = os.fspath(file)
     if "b" in mode:
         return opened
-    text: Any = io.TextIOWrapper(opened, encoding, errors, newline)
+    text: Any = io.TextIOWrapper(opened, encoding, errors, newline, line_buffering=buffering == 1)
     text.mode = mode
     return text
 
 
-def _open_descriptor(path: Any, flags: int, *_: Any, **__: Any) -> NoReturn:
-    if flags & (os.O_WRONLY | os.O_CREAT):
-        _read_only(path)
-    raise OSError(errno.ENOTSUP, "the files of a function have no descriptors: use `open`", os.fspath(path))
+def _open_temporary(file: Any, mode: str, buffering: int, closes: bool, opener: Callable[[Any, int], int]) -> Any:
+    kind = mode.strip("bt+")
+    if kind not in OPEN_FLAGS:
+        raise ValueError(f"invalid mode: {mode!r}")
+    buffered: Any = io.BufferedWriter
+    access = os.O_WRONLY
+    if "+" in mode:
+        buffered = io.BufferedRandom
+        access = os.O_RDWR
+    elif kind == "r":
+        buffered = io.BufferedReader
+        access = os.O_RDONLY
+    name = file if isinstance(file, int) else os.fspath(file)
+    number = file if isinstance(file, int) else opener(name, access | OPEN_FLAGS[kind])
+    raw = temporary.RawFile(number, name, f"{kind}b+" if "+" in mode else f"{kind}b", closes)
+    if kind == "a":
+        raw.seek(0, os.SEEK_END)
+    return raw if buffering == 0 else buffered(raw)
+
+
+def _open_descriptor(path: Any, flags: int, *_: Any, **__: Any) -> int:
+    if flags & (os.O_WRONLY | os.O_CREAT) or _is_temporary(path):
+        return temporary.open_descriptor(_writable(path), flags)
+    raise OSError(errno.ENOTSUP, "only temporary files have descriptors: use `open`", os.fspath(path))
+
+
+def _mkdir(path: Any, mode: int = 0o777) -> None:
+    temporary.create(_writable(path), temporary.Node(is_folder=True))
+
+
+def _remove(path: Any, **_: Any) -> None:
+    temporary.remove(_writable(path), is_folder=False)
+
+
+def _rmdir(path: Any, **_: Any) -> None:
+    temporary.remove(_writable(path), is_folder=True)
+
+
+def _rename(src: Any, dst: Any) -> None:
+    temporary.rename(_writable(src), _writable(dst))
+
+
+def _truncate(path: Any, length: int) -> None:
+    _node(path).resize(length)
+
+
+def _only_find(path: Any, *_: Any, **__: Any) -> None:
+    """A temporary file has neither permissions nor a disk, and keeps the time of its creation."""
+    _node(path)
 
 
 def _stat(path: Any, **_: Any) -> os.stat_result:
+    if _is_temporary(path):
+        return _node(path).stat()
     size = _size(path)
     mode = stat.S_IFDIR | 0o555 if size == FOLDER else stat.S_IFREG | 0o444
     number = zlib.crc32(os.fsencode(absolute(path)))
@@ -222,14 +300,16 @@ def _stat(path: Any, **_: Any) -> os.stat_result:
 
 
 def _access(path: Any, mode: int, **_: Any) -> bool:
-    return not mode & os.W_OK and os.path.exists(path)
+    return (not mode & os.W_OK or _is_temporary(path)) and os.path.exists(path)
 
 
 def _listdir(path: Any = None) -> list[Any]:
     path = "." if path is None else os.fspath(path)
-    if _size(path) != FOLDER:
+    if not stat.S_ISDIR(_stat(path).st_mode):
         raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), path)
     names = current.names(absolute(path))
+    if _is_temporary(path):
+        names = sorted({*names, *temporary.names(absolute(path))})
     return [os.fsencode(name) for name in names] if isinstance(path, bytes) else names
 
 
@@ -286,15 +366,15 @@ class Scan(Iterator[DirEntry]):
 
 
 class Replaced:
-    """Takes the place of a function of C. Like that one, it serves descriptors, and does not become a method in a class."""
+    """Takes the place of a function of C. Like that one, it serves real descriptors, and does not become a method in a class."""
 
     def __init__(self, original: Any, run: Callable[..., Any]) -> None:
         self.__name__ = self.__qualname__ = original.__name__
         self._original, self._run = original, run
 
     def __call__(self, *arguments: Any, **options: Any) -> Any:
-        is_descriptor = arguments and isinstance(arguments[0], int)
-        return (self._original if is_descriptor else self._run)(*arguments, **options)
+        is_real = arguments and isinstance(arguments[0], int) and not temporary.is_descriptor(arguments[0])
+        return (self._original if is_real else self._run)(*arguments, **options)
 
 
 def install(ask: Ask) -> None:
@@ -311,7 +391,17 @@ def install(ask: Ask) -> None:
         "open": _open_descriptor,
         "scandir": Scan,
         "stat": _stat,
-        **dict.fromkeys(("mkdir", "remove", "rename", "replace", "rmdir", "unlink"), _read_only),
+        "mkdir": _mkdir,
+        "rmdir": _rmdir,
+        "close": temporary.close,
+        "fstat": _stat,
+        "lseek": lambda number, offset, whence: temporary.descriptor(number).seek(offset, whence),
+        "read": lambda number, count: temporary.descriptor(number).read(count),
+        "write": lambda number, data: temporary.descriptor(number).write(data),
+        **dict.fromkeys(("remove", "unlink"), _remove),
+        **dict.fromkeys(("rename", "replace"), _rename),
+        **dict.fromkeys(("truncate", "ftruncate"), _truncate),
+        **dict.fromkeys(("chmod", "fdatasync", "fsync", "utime"), _only_find),
     }
     for name, function in functions.items():
         vars(os)[name] = vars(sys.modules["posix"])[name] = Replaced(getattr(os, name), function)

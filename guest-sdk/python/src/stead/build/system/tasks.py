@@ -12,13 +12,14 @@ from contextlib import redirect_stderr, redirect_stdout, suppress
 from importlib import import_module
 from typing import Any
 
-from stead import _host
-from stead.build.system import files, imports, times, waiting
+from stead import _environment, _host
+from stead.build.system import files, imports, processes, temporary, times, waiting
 
 #: By a client or a framework of HTTP: what it imports at its first request. Each instance would pay for that during a call.
 IMPORTED_LATE = {
     "httpx": ("httpcore", "certifi"),
     "anyio": ("anyio._backends._asyncio",),
+    "boto3": ("boto3.s3.inject",),
     "fastapi": ("fastapi.telemetry._runtime",),
     "requests": ("netrc",),
 }
@@ -46,6 +47,8 @@ def start(ask: files.Ask) -> None:
     imports.install(*marshal.loads(ask("paths", b"") or b""))
     times.install()
     waiting.install()
+    processes.install()
+    _environment.install()
 
 
 def run(import_functions: Callable[[str], None]) -> bool:
@@ -57,8 +60,11 @@ def run(import_functions: Callable[[str], None]) -> bool:
     with redirect_stdout(output[0]), redirect_stderr(output[1]):
         match task:
             case "import":
+                _environment.misses.is_importing = True
                 import_functions(about)
                 _import_ahead()
+                _environment.misses.is_importing = False
+                temporary.keep_for_all_calls()
                 _tell_imported(build)
             case "compile":
                 _compile(build, about)
@@ -76,6 +82,16 @@ def _import_ahead() -> None:
             # Another version of the client may lack it.
             with suppress(ImportError):
                 import_module(module)
+    if "django.core.handlers.base" in sys.modules:
+        _import_django_views()
+
+
+def _import_django_views() -> None:
+    """Django's settings name its views and templates in strings, and it would import them at the first request."""
+    settings = import_module("django.conf").settings
+    if settings.configured and import_module("django.apps").apps.ready and hasattr(settings, "ROOT_URLCONF"):
+        list(import_module("django.urls").get_resolver().url_patterns)
+        import_module("django.template").engines.all()
 
 
 def _tell_imported(build: files.Build) -> None:

@@ -1,0 +1,147 @@
+"""Gives `os.environ` the settings and the granted secrets while an action runs.
+
+Other code cannot have them. Top-level code runs during the build, and an entity's `apply` must give the same state
+after a deploy has changed a setting. Such code would silently take its defaults, so it gets a warning.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator, MutableMapping
+from types import FrameType
+from typing import Any
+
+from stead import _ambient, _host
+from stead.call import SETTING
+
+ADVICE = "read it in an action or an HTTP handler, or use ctx.setting"
+#: Their frames lie between this module and the code that reads a variable.
+MAPPING_MODULES = (__name__, "os", "collections.abc", "_collections_abc")
+
+
+class Variables(MutableMapping[Any, Any]):
+    """Takes the place of the dictionary within `os.environ`, whose keys and values are encoded."""
+
+    def __init__(self, own: MutableMapping[Any, Any]) -> None:
+        #: What the program has set. A setting hides it, as a real variable wins over `setdefault` or a file `.env`.
+        self._own = own
+        #: The names that the program has set or deleted, each with the call in which it did so.
+        self._changed: dict[str, int] = {}
+
+    def _given(self) -> dict[str, str | None]:
+        if _host.current.tasks is None:
+            return {}
+        return {name: value for name, value in _deployed().items() if self._changed.get(name) != _ambient.call}
+
+    def __getitem__(self, key: Any) -> Any:
+        name = os.fsdecode(key)
+        given = self._given()
+        if name not in given:
+            misses.note(name, is_set=key in self._own)
+            return self._own[key]
+        value = given[name]
+        return os.environ.encodevalue(_host.current.secret(name) if value is None else value)
+
+    def __setitem__(self, key: Any, value: Any) -> None:
+        self._own[key] = value
+        self._changed[os.fsdecode(key)] = _ambient.call
+
+    def __delitem__(self, key: Any) -> None:
+        if key not in self._keys():
+            raise KeyError(key)
+        self._own.pop(key, None)
+        self._changed[os.fsdecode(key)] = _ambient.call
+
+    def __iter__(self) -> Iterator[Any]:
+        misses.note(None, is_set=False)
+        return iter(self._keys())
+
+    def __len__(self) -> int:
+        return len(self._keys())
+
+    def _keys(self) -> dict[Any, None]:
+        return dict.fromkeys([*self._own, *map(os.environ.encodekey, self._given())])
+
+
+class Misses:
+    """Warns of code that reads the environment where that lacks the settings."""
+
+    def __init__(self) -> None:
+        #: Whether the build imports the project.
+        self.is_importing = False
+        #: By name, where top-level code has read a variable.
+        self._read_early: dict[str, str] = {}
+        self._warned: set[str] = set()
+
+    def note(self, name: str | None, is_set: bool) -> None:
+        """Without a name, code reads all variables, as pydantic's `BaseSettings` does."""
+        if self.is_importing:
+            self._note_early(name, is_set)
+        elif _host.current.tasks is None:
+            for setting in _deployed():
+                if name in (None, setting):
+                    self._warn(f"os.environ lacks the setting {setting} in an entity: {ADVICE}")
+
+    def _note_early(self, name: str | None, is_set: bool) -> None:
+        reader = sys._getframe()
+        sets_default = False
+        while reader.f_back is not None and reader.f_globals.get("__name__") in MAPPING_MODULES:
+            sets_default |= reader.f_code.co_name == "setdefault"
+            reader = reader.f_back
+        if sets_default or reader.f_globals.get("__name__", "").partition(".")[0] in sys.stdlib_module_names:
+            return
+        own = _frame_of_project(reader)
+        frame = own or reader
+        place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+        if name is not None:
+            self._read_early.setdefault(name, place)
+        # Packages look for many variables that nobody sets, so those wait until a deploy has one of them.
+        if own is not None and not is_set and (name is None or own is reader):
+            what = "the environment" if name is None else f"the variable {name}"
+            self._warn(f"{place} reads {what} during the build, which has no settings or secrets: {ADVICE}")
+
+    def report_early(self) -> None:
+        """Names the settings and secrets of the present call that top-level code has missed, once."""
+        if not self._read_early:
+            return
+        for name in _deployed():
+            if name in self._read_early:
+                place = self._read_early[name]
+                self._warn(f"{place} has read {name} during the build, so it misses the deployed value: {ADVICE}")
+        self._read_early = {}
+
+    def _warn(self, text: str) -> None:
+        if text not in self._warned:
+            self._warned.add(text)
+            print(f"warning: {text}", file=sys.stderr, flush=True)
+
+
+misses = Misses()
+
+
+def install() -> None:
+    variables = Variables(vars(os.environ)["_data"])
+    vars(os.environ)["_data"] = vars(os.environb)["_data"] = variables
+
+
+def _deployed() -> dict[str, str | None]:
+    """The settings of the present call. A secret has None, since its value is fetched only when code reads it."""
+    found: dict[str, str | None] = {}
+    for entry in _ambient.metadata:
+        if entry.name.startswith(SETTING):
+            found[entry.name.removeprefix(SETTING)] = entry.value
+    if _host.current.tasks is not None:
+        found |= dict.fromkeys(_host.current.secret_names())
+    return found
+
+
+def _frame_of_project(frame: FrameType | None) -> FrameType | None:
+    """The project's code that has called this frame, other than by an import. Only its files have relative names."""
+    while frame is not None:
+        if not frame.f_code.co_filename.startswith(("/", "<")):
+            return frame
+        if frame.f_code.co_name == "<module>":
+            return None
+        frame = frame.f_back
+    return None
