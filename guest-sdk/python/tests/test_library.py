@@ -19,6 +19,7 @@ from test_build import Host
 #: Evaluates the text of a request, and tells the test how that went.
 EVALUATES = COUNTER.replace("        ctx.emit(request)", "        evaluate(request.text)") + (
     """
+import os
 import traceback
 from pathlib import Path
 from stead import _contract, _host
@@ -28,6 +29,9 @@ HERE = Path(__file__).parent
 KEPT = (HERE / "kept.bin").read_bytes()
 COPIED = bytearray((HERE / "copied.bin").read_bytes())
 NAMED = "notes/named.txt"
+EARLY = os.getenv("COLOUR"), dict(os.environ), os.environ.setdefault("SIZE", "1")
+Path("/tmp/early").write_text("early")
+OPENED = []
 
 def listed():
     return [sorted(Path(folder).glob("*.txt")) for folder in ("notes", "tables", "drafts", ".")]
@@ -40,6 +44,21 @@ def evaluate(text):
     _host.current.call(_contract.Target("test", "said", said.encode(), []))
 """
 )
+#: Its build ends after the import, since it has no functions.
+IMPORTS_ALL = """
+import importlib, pkgutil, sys
+
+def check(names, prefix):
+    for name in names:
+        try:
+            module = None if name.startswith("_") else importlib.import_module(prefix + name)
+        except Exception:
+            print("missing", prefix + name)
+        else:
+            check([each.name for each in pkgutil.iter_modules(getattr(module, "__path__", []))], f"{prefix}{name}.")
+
+check(sorted(sys.stdlib_module_names), "")
+"""
 SETTINGS = """
 [project]
 name = "shop"
@@ -72,10 +91,15 @@ def built(tmp_path_factory):
     return project.out.read_bytes(), done.stderr
 
 
+class HostWithoutSecrets(Host):
+    def _host_function(self, function, kind):
+        return self._nothing if function.name.endswith("#names") else super()._host_function(function, kind)
+
+
 @pytest.fixture(scope="module")
 def evaluate(built):
     said = []
-    host = Host(built[0], lambda _, text: said.append(text.decode()) or b"")
+    host = HostWithoutSecrets(built[0], lambda _, text: said.append(text.decode()) or b"")
     entity = host.call("[constructor]instance", b"shop.Notes", b"one")
     # Until then the stack is not aligned.
     host._exported("cabi_post_stead:function/entity@0.1.0#[constructor]instance")(host.store, entity)
@@ -100,6 +124,26 @@ def test_the_standard_library_works_in_a_call(evaluate, name):
 def test_the_decoder_in_rust_gives_the_results_of_the_one_in_python(evaluate, name):
     said = evaluate(f"decoding.{name}()")
     assert said == "None", said
+
+
+def test_the_manual_lists_the_modules_that_cannot_be_imported(project):
+    manual = (Path(__file__).parents[3] / "docs/languages/python.md").read_text()
+    table = manual.partition("| missing module |")[2].partition("\n\n")[0]
+    listed = [name for row in table.splitlines()[2:] for name in re.findall(r"`(.+?)`", row.split("|")[1])]
+    assert sorted(re.findall(r"^missing (.+)", project.fails(IMPORTS_ALL), re.M)) == sorted(listed)
+
+
+def test_a_call_sees_no_temporary_files_of_another(evaluate):
+    assert evaluate("OPENED.append(open('/tmp/a', 'wb+', 0)), OPENED[0].write(b'private')") == "(None, 7)"
+    assert evaluate("Path('/tmp/early').write_text('changed')") == "7"
+    assert evaluate("os.listdir('/tmp'), open('/tmp/early').read()") == "(['early'], 'early')"
+    for text in ("open('/tmp/a')", "OPENED[0].read()", "OPENED[0].write(b'lost')"):
+        assert "temporary files last for one call" in evaluate(text)
+
+
+def test_the_build_warns_of_top_level_code_that_reads_the_environment(built):
+    read = re.findall(r"warning: src/shop/__init__.py:\d+ reads (.+) during the build", built[1])
+    assert read == ["the variable COLOUR", "the environment"]
 
 
 def test_a_data_file_counts_once(built, evaluate):

@@ -1,9 +1,11 @@
+import os
 from typing import Any
 
 from stead import Action, ActionContext, Code, Message
 from stead.message import field
 from stead.service import Service, rpc
 from stead.testing import scenario
+from test_asyncio import acting, call
 
 
 class Name(Message, name="test.SettingName"):
@@ -27,3 +29,19 @@ def test_a_handler_reads_the_settings_of_its_scenario() -> None:
     reader.when(Reader.read, Name(text="EMPTY")).then_reply(Name())
     refused = reader.when(Reader.read, Name(text="url")).then_rejected(Code.INTERNAL)
     assert "there is no setting url; the module has URL, EMPTY." in str(refused.rejection)
+
+
+def test_the_environment_has_the_settings_and_secrets_of_the_present_call(monkeypatch) -> None:
+    monkeypatch.setenv("SHOP_URL", "default")
+    seen = []
+
+    def handler(self, ctx, request):
+        seen.append({name: value for name, value in os.environ.items() if name.startswith("SHOP_")})
+        os.environ["SHOP_URL"] = "assigned"
+        assert os.getenv("SHOP_URL") == "assigned"
+
+    action = acting(handler).with_setting("SHOP_URL", "deployed")
+    for key in ("old", "new"):
+        call(action.with_secret("SHOP_KEY", key)).then_nothing()
+        assert seen.pop() == {"SHOP_URL": "deployed", "SHOP_KEY": key}
+    assert "SHOP_KEY" not in os.environ

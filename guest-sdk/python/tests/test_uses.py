@@ -47,3 +47,11 @@ def test_a_call_of_an_http_client_demands_an_origin(source, is_own, is_certain):
     uses.add_sockets()
     assert "http" not in uses.unused()
     assert uses.optional() == ([] if is_certain else ["http"])
+
+
+@pytest.mark.parametrize("source", ["os.environ['KEY']", "class S(BaseSettings): pass", "f(needs={'secrets': ['A']})"])
+@pytest.mark.parametrize("is_own", [False, True])
+def test_a_project_that_reads_the_environment_may_get_secrets(source, is_own):
+    uses = Uses()
+    uses.add(source, is_own)
+    assert ("secrets" not in uses.unused()) == is_own

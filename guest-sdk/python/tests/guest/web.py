@@ -13,6 +13,7 @@ from fastapi.middleware.cors import CORSMiddleware
 from fastapi.responses import Response, StreamingResponse
 from fastapi.staticfiles import StaticFiles
 from pydantic import BaseModel
+from pydantic_settings import BaseSettings
 from starlette.applications import Starlette
 from starlette.routing import Route
 from stead import Code, Rejected, asgi
@@ -55,6 +56,16 @@ def pool_of(request: Request):
 def put(request: Request, name: str, item: Item, pool: Annotated[list, Depends(pool_of)]):
     asgi.sync_context().sleep(0.001)
     return [name, item, pool, TRACE.get(), request.url_for("upload").path]
+
+
+class Settings(BaseSettings):
+    page_size: int = 10
+    api_key: str = "none"
+
+
+@app.get("/settings")
+def settings() -> Settings:
+    return Settings()
 
 
 @app.post("/upload")

@@ -48,7 +48,7 @@ def host(tmp_path_factory, witness):
     shutil.copy(web.__file__, folder / "shop/__init__.py")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("STEAD_BINARY", os.environ["STEAD_TEST_BINARY"])
-        with start_host(dir=folder, allow=[witness]) as host:
+        with start_host(dir=folder, allow=[witness], settings={"PAGE_SIZE": "25"}, secrets={"API_KEY": "k"}) as host:
             yield host
 
 
@@ -81,6 +81,10 @@ def test_a_plain_endpoint_has_models_dependencies_middleware_and_the_lifespan(si
     asked = {"origin": "https://shop.example", "access-control-request-method": "PUT"}
     allowed = site.fetch("/api/items/a", method="OPTIONS", headers=asked)
     assert allowed.headers["access-control-allow-origin"] == asked["origin"]
+
+
+def test_pydantic_reads_settings_and_secrets(host):
+    assert json.loads(host.fetch("/api/settings").body) == {"page_size": 25, "api_key": "k"}
 
 
 def test_the_largest_upload_fits_into_the_default_memory(site):

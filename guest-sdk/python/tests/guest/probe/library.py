@@ -1,9 +1,10 @@
 """Checks of the standard library. They run in a component, when its build is over."""
 
 import importlib
+import io
 import os
 import sys
-from contextlib import chdir, contextmanager
+from contextlib import chdir, contextmanager, redirect_stderr
 from datetime import datetime
 from pathlib import Path
 
@@ -189,7 +190,6 @@ def check_what_cannot_work():
     import socket
     import ssl
     import subprocess
-    import threading
     import unittest.mock
     from concurrent import interpreters
 
@@ -206,8 +206,6 @@ def check_what_cannot_work():
         bz2.decompress(b"BZh")
     with raises(OSError, "ctx.fetch"):
         subprocess.run(["true"])
-    with raises(RuntimeError, "ctx.effect"):
-        threading.Thread().start()
     with raises(interpreters.InterpreterError, "one interpreter"):
         interpreters.create()
     with raises(OSError, "only send HTTP"):
@@ -274,3 +272,79 @@ def check_what_sockets_send():
         fetch.side_effect = Rejected(Code.DEADLINE_EXCEEDED, "late")
         with raises(TimeoutError, "late"):
             urllib.request.urlopen("http://shop.test:81")
+
+
+def check_a_refused_thread_is_logged():
+    import _thread
+    import multiprocessing.synchronize
+    import threading
+    from concurrent.futures import ThreadPoolExecutor
+
+    for refused in (threading.Thread().start, lambda: _thread.start_new_thread(print, ()), threading.Event().wait):
+        with redirect_stderr(io.StringIO()) as log, raises(RuntimeError, "ctx.effect"):
+            refused()
+        assert "library.py:" in log.getvalue() and "thread" in log.getvalue()
+    with ThreadPoolExecutor() as pool:
+        assert list(pool.map(abs, (-1, -2))) == [1, 2]
+    for refused in (multiprocessing.Lock, multiprocessing.Process().start):
+        with raises(OSError, "process"):
+            refused()
+
+
+def check_settings_that_the_environment_lacks_are_logged():
+    from stead import _ambient, _environment
+    from stead._contract import Entry
+
+    _ambient.begin_call([Entry("stead-setting-COLOUR", "red")])
+    with redirect_stderr(io.StringIO()) as log:
+        assert [os.getenv(name) for name in ("COLOUR", "COLOUR", "OTHER")] == [None] * 3
+    assert log.getvalue() == f"warning: os.environ lacks the setting COLOUR in an entity: {_environment.ADVICE}\n"
+
+
+def check_temporary_files():
+    import shutil
+    import tempfile
+    import zipfile
+
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        (folder / "a/b").mkdir(parents=True)
+        shutil.copy2(HERE / "data/prices.csv", folder / "a/b")
+        (folder / "a").rename(folder / "c")
+        (folder / "c/empty").touch()
+        with open(folder / "c/b/prices.csv", "a") as file:
+            file.write("cup")
+        with zipfile.ZipFile(shutil.make_archive(f"{name}/all", "zip", folder / "c")) as archive:
+            assert archive.read("b/prices.csv").decode() == "kettle;12 €\ncup"
+        with raises(FileExistsError, "empty"):
+            (folder / "c/empty").open("x")
+        with raises(OSError, "not empty"):
+            folder.rmdir()
+        with raises(PermissionError, "cannot be written"):
+            (folder / "../../other").touch()
+    assert not folder.exists()
+    with tempfile.NamedTemporaryFile("w+") as file:
+        print("tea", file=file, flush=True)
+        assert (Path(file.name).read_text(), os.fstat(file.fileno()).st_size) == ("tea\n", 4)
+    assert not os.path.exists(file.name)
+    number, name = tempfile.mkstemp()
+    os.write(number, b"a")
+    with os.fdopen(number, "wb") as file:
+        file.write(b"b")
+    assert Path(name).read_bytes() == b"ab"
+
+
+def check_a_temporary_file_behaves_like_a_buffer():
+    import random
+    import tempfile
+
+    chance = random.Random(1)
+    model = io.BytesIO()
+    with tempfile.TemporaryFile() as file:
+        for _ in range(200):
+            at = chance.choice((0, 1 << 16, 2 << 16, chance.randrange(300_000)))
+            data = chance.randbytes(7) * chance.randrange(20_000)
+            size = min(at, len(model.getvalue()))
+            method, argument = chance.choice((("write", data), ("read", len(data)), ("truncate", size)))
+            assert file.seek(at) == model.seek(at)
+            assert getattr(file, method)(argument) == getattr(model, method)(argument)
