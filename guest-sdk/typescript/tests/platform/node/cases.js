@@ -1,3 +1,4 @@
+export * from "./async-context.js";
 export * from "./buffer.js";
 export * from "./dates.js";
 export * from "./events.js";
