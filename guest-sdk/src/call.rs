@@ -22,6 +22,8 @@ pub(crate) const CLAIM: &str = "stead-claim-";
 pub(crate) const SETTING: &str = "stead-setting-";
 /// Metadata from the host: which turn of a streamed command this is.
 pub(crate) const STREAM_TURN: &str = "stead-stream-turn";
+/// Metadata from the host: the id of the connection whose turn this is.
+pub(crate) const CONNECTION: &str = "stead-connection";
 /// Metadata from the host: the name of the timer whose command this is.
 pub(crate) const TIMER: &str = "stead-timer";
 /// Metadata from the host: the time of a calendar for which this call was planned.

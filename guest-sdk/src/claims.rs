@@ -12,6 +12,7 @@ use crate::web::messages::UserCall;
 
 /// The host's own service and method for such calls.
 pub(crate) const CALL_AS: (&str, &str) = ("stead.Host", "CallAs");
+pub(crate) const HAND_OVER: (&str, &str) = ("stead.Host", "HandOver");
 
 /// What a token would say of a user: `Claims::from("ada").with("roles", "staff")`. The default has no claim, as
 /// for a visitor who has not signed in. Other claims than `sub` do not make a visitor a user.
@@ -32,11 +33,11 @@ impl Claims {
         })
     }
 
-    fn wrap<R>(&self, call: Call<R>) -> Call<R> {
+    pub(crate) fn wrap<R>(&self, outer: (&'static str, &'static str), call: Call<R>) -> Call<R> {
         let call = call.into_untyped();
         let (service, method) = (call.service.into(), call.method.into());
         let request = UserCall { service, method, payload: call.payload, claims: self.to_json() };
-        let wrapped = Call::new(CALL_AS.0, CALL_AS.1, &request);
+        let wrapped = Call::new(outer.0, outer.1, &request);
         call.metadata.iter().fold(wrapped, |call, (name, value)| call.with_metadata(name, value))
     }
 }
@@ -59,7 +60,7 @@ impl<A: Action> Context<A> {
         user: impl Into<Claims>,
         call: Call<R>,
     ) -> Result<R, Rejection> {
-        self.call(user.into().wrap(call))
+        self.call(user.into().wrap(CALL_AS, call))
     }
 
     /// Starts what [`call_as`](Self::call_as) waits for.
@@ -68,7 +69,7 @@ impl<A: Action> Context<A> {
         user: impl Into<Claims>,
         call: Call<R>,
     ) -> Task<R> {
-        self.start_call(user.into().wrap(call))
+        self.start_call(user.into().wrap(CALL_AS, call))
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::action::Action;
 use crate::call::{CLAIM, Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, UntypedCall};
+use crate::connection::ConnectionHost;
 use crate::entity::EventSourced;
 use crate::host;
 use crate::http::{HttpRequest, HttpResponse, HttpStream, HttpUpload};
@@ -93,6 +94,7 @@ pub(crate) struct Invocation {
     pub seed: u64,
     /// For a value entity: whether it has a state.
     pub exists: bool,
+    pub connections: ConnectionHost,
 }
 
 impl<E: 'static> Context<E> {
@@ -128,6 +130,10 @@ impl<E: 'static> Context<E> {
         self.announce = Some(host::announce);
     }
 
+    pub(crate) fn invocation(&self) -> &Invocation {
+        &self.invocation
+    }
+
     pub(crate) fn effects(&self) -> Effects {
         Rc::clone(&self.effects)
     }
@@ -140,6 +146,11 @@ impl<E: 'static> Context<E> {
     /// Answers the command with a value computed from the state after the change.
     pub fn reply_with<R>(&self, compute: impl FnOnce(&E) -> R + 'static) -> Outcome<E, R> {
         Ok(Reply(ReplyKind::Then(Box::new(compute))))
+    }
+
+    /// Ends a turn of a connection or a streamed command without a reply.
+    pub fn send_nothing<T>(&self) -> Outcome<E, T> {
+        Ok(Reply(ReplyKind::Nothing))
     }
 
     /// Lets another function answer instead, once the events or the state are durable. It receives
@@ -419,11 +430,6 @@ impl<R: Replicated> Context<R> {
     /// Ends the stream of a streamed command after the reply of this turn. No further turn follows.
     pub fn end_stream(&mut self) {
         self.changes.get_or_insert_with(|| Box::new(StreamEnded));
-    }
-
-    /// Ends a turn of a streamed command without a message.
-    pub fn send_nothing<T>(&self) -> Outcome<R, T> {
-        Ok(Reply(ReplyKind::Nothing))
     }
 }
 

@@ -17,6 +17,7 @@ mod ambient;
 mod appended;
 mod call;
 mod claims;
+mod connection;
 mod context;
 #[cfg(target_arch = "wasm32")]
 mod contract;
@@ -60,6 +61,7 @@ mod allocator;
 pub use action::{Action, Requests, Responses};
 pub use call::{Call, Metadata};
 pub use claims::Claims;
+pub use connection::{ConnectionTurn, Connections, OpenConnection, StreamedMethod};
 pub use context::{Context, Outcome, Reply};
 pub use deletion::{Deletion, DeletionReason};
 pub use entity::EventSourced;

@@ -3,6 +3,8 @@
 use prost::Message;
 
 use crate::action::{Requests, Responses};
+use crate::call::STREAM_TURN;
+use crate::connection::ConnectionTurn;
 use crate::context::{Context, Outcome, Reply};
 use crate::rejection::{Code, Rejection, decode_request};
 
@@ -48,6 +50,29 @@ where
 {
     let command = decode_request::<C>(type_name, payload)?;
     let reply = handler(state, ctx, command)?;
+    Ok(reply.map(|response: R| response.encode_to_vec()))
+}
+
+#[doc(hidden)]
+pub fn serve_connection<E, C, R>(
+    state: &E,
+    ctx: &mut Context<E>,
+    payload: &[u8],
+    type_name: &str,
+    handler: Handler<E, ConnectionTurn<C>, R>,
+) -> Outcome<E, Vec<u8>>
+where
+    E: 'static,
+    C: Message + Default,
+    R: Message + 'static,
+{
+    let turn = match ctx.metadata().get(STREAM_TURN) {
+        Some("opened") => ConnectionTurn::Opened(decode_request::<C>(type_name, payload)?),
+        Some("message") => ConnectionTurn::Message(decode_request::<C>(type_name, payload)?),
+        Some("closed") => ConnectionTurn::Closed,
+        _ => return Err(not_implemented("a call of a connection's method without a connection")),
+    };
+    let reply = handler(state, ctx, turn)?;
     Ok(reply.map(|response: R| response.encode_to_vec()))
 }
 
@@ -98,6 +123,10 @@ where
     C: Message + Default,
     R: Message + 'static,
 {
+    if ctx.metadata().get(STREAM_TURN).is_some() {
+        let text = "the build took this entity for an action; name its service in `export!` as the .proto does, in the crate that compiles the .proto";
+        return Err(Rejection::new(Code::Unimplemented, text));
+    }
     let responses = Responses::new(ctx.effects());
     handler(state, ctx, Requests::new(type_name), responses)?;
     Ok(Reply::nothing())

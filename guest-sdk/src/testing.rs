@@ -22,6 +22,8 @@
 
 mod action;
 mod calendar;
+mod clients;
+mod connections;
 mod entity_key;
 mod event_sourced;
 mod expected;

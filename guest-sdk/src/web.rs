@@ -22,12 +22,17 @@ mod body;
 pub(crate) mod messages;
 mod settings;
 
+use std::fmt::Debug;
 use std::net::IpAddr;
 
 use prost::Message;
 
 use crate::action::{Action, Responses};
+use crate::call::Call;
+use crate::claims::{Claims, HAND_OVER};
+use crate::connection::StreamedMethod;
 use crate::context::{Context, Outcome};
+use crate::host;
 use crate::rejection::{Code, Rejection, decode_request};
 use body::{Content, PIECE_BYTES_MAX};
 use messages::{HandlerRequest, HandlerResponse, Header};
@@ -36,6 +41,9 @@ pub use body::{BodySender, RequestBody, ResponseBody};
 pub use http;
 pub use http::Response;
 pub use settings::HandlerType;
+
+/// The header by which a response names its hand-over to the host.
+pub(crate) const TICKET: &str = "stead-hand-over";
 
 /// Its URI is absolute, and its path includes the handler's prefix.
 pub type Request = http::Request<RequestBody>;
@@ -53,6 +61,26 @@ pub trait Handler: Action {
 /// if the host trusts that proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientAddress(pub IpAddr);
+
+impl<H: Handler> Context<H> {
+    /// Hands the client to a connection or a live method, as a user whom this handler has signed in:
+    /// `ctx.hand_over("ada", RoomsClient::JOIN, request)`. Return the response, to which you may add headers. The host
+    /// then serves the client itself, over a WebSocket if the request asks for one.
+    ///
+    /// # Errors
+    ///
+    /// UNAUTHENTICATED or PERMISSION_DENIED, if the method's `(stead.allow)` refuses the user.
+    pub fn hand_over<C: Message + Debug, R>(
+        &mut self,
+        user: impl Into<Claims>,
+        method: StreamedMethod<C, R>,
+        request: C,
+    ) -> Responded<H> {
+        let call = Call::<R>::new(method.service, method.name, &request);
+        let ticket = host::call(user.into().wrap(HAND_OVER, call).into_untyped())?;
+        Ok(Response::builder().header(TICKET, ticket).body("".into())?)
+    }
+}
 
 /// So `?` passes on the error of a builder, such as a line end in a header.
 impl From<http::Error> for Rejection {

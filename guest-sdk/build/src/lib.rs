@@ -174,6 +174,7 @@ impl Config {
                     workflows,
                     names: names::types(&pool),
                     streamed_commands: service::streamed_commands(&pool, &exports),
+                    connections: service::connections(&pool, &exports),
                 }));
         }
         let packages: Vec<_> =

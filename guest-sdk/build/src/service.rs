@@ -22,6 +22,8 @@ pub struct Generator {
     pub names: HashSet<String>,
     /// The full names of the streamed commands of replicated entities.
     pub streamed_commands: HashSet<String>,
+    /// The full names of the connections of event-sourced and value entities.
+    pub connections: HashSet<String>,
 }
 
 impl ServiceGenerator for Generator {
@@ -63,14 +65,20 @@ impl Generator {
         let mut arms = String::new();
         for method in &service.methods {
             let mut method = method.clone();
-            // Each turn of a streamed command is handled as a unary call is.
-            if self.streamed_commands.contains(&format!("{full_name}.{}", method.proto_name)) {
+            let path = format!("{full_name}.{}", method.proto_name);
+            let is_connection = self.connections.contains(&path);
+            // Each turn of a connection or a streamed command is handled as a unary call is.
+            if is_connection || self.streamed_commands.contains(&path) {
                 method.server_streaming = false;
+            }
+            if is_connection {
+                method.client_streaming = false;
+                method.input_type = format!("::stead_sdk::ConnectionTurn<{}>", method.input_type);
             }
             let method = &method;
             methods.push_str(&self::docs(&method.comments, "    "));
             methods.push_str(&signature(method, is_live(method, &service.methods)));
-            arms.push_str(&arm(method));
+            arms.push_str(&arm(method, is_connection));
         }
         let described = self.fields(full_name);
         let _ = write!(
@@ -133,6 +141,17 @@ pub fn streamed_commands(pool: &DescriptorPool, exports: &Exports) -> HashSet<St
         let kind = exports.kind(&method.parent_service().name().to_upper_camel_case());
         let is_implied = kind == Some(ExportedAs::Replicated) && !has_unary_match(&method);
         if is_implied || is_declared_command(&method) {
+            names.insert(method.full_name().to_owned());
+        }
+    }
+    names
+}
+
+pub fn connections(pool: &DescriptorPool, exports: &Exports) -> HashSet<String> {
+    let mut names = HashSet::new();
+    for method in streamed_responses(pool) {
+        let kind = exports.kind(&method.parent_service().name().to_upper_camel_case());
+        if method.is_client_streaming() && kind == Some(ExportedAs::OtherEntity) {
             names.insert(method.full_name().to_owned());
         }
     }
@@ -214,8 +233,9 @@ fn signature(method: &Method, is_live: bool) -> String {
     }
 }
 
-fn arm(method: &Method) -> String {
+fn arm(method: &Method, is_connection: bool) -> String {
     let (serve, payload) = match (method.client_streaming, method.server_streaming) {
+        _ if is_connection => ("serve_connection", "payload, "),
         (false, false) => ("serve", "payload, "),
         (true, false) => ("serve_streamed_in", ""),
         (false, true) => ("serve_streamed_out", "payload, "),
@@ -257,6 +277,17 @@ fn client(service: &Service, full_name: &str, name: &str, buf: &mut String) {
     pub fn {name}({parameter}) -> ::stead_sdk::testing::StreamedCall<{output_type}> {{
         ::stead_sdk::testing::StreamedCall::new({full_name:?}, {proto_name:?}, {requests})
     }}
+"#
+        );
+    }
+    for method in service.methods.iter().filter(|method| method.server_streaming) {
+        let Method { name, proto_name, input_type, output_type, .. } = method;
+        let constant = name.trim_start_matches("r#").to_uppercase();
+        let _ = write!(
+            methods,
+            r#"    /// The method `{proto_name}`, for `ctx.connections` and `ctx.hand_over`.
+    pub const {constant}: ::stead_sdk::StreamedMethod<{input_type}, {output_type}> =
+        ::stead_sdk::StreamedMethod::new({full_name:?}, {proto_name:?});
 "#
         );
     }

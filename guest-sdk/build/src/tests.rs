@@ -413,6 +413,20 @@ fn the_exported_kind_decides_about_the_handler_of_a_stream() {
 }
 
 #[test]
+fn two_streams_are_a_connection_only_for_an_entity() {
+    let pool = pool(
+        "syntax = 'proto3'; message A {}
+         service Rooms { rpc Get(A) returns (A); rpc Join(stream A) returns (stream A); }",
+    );
+    for (line, count) in [("Room: Rooms, journal = J", 1), ("action Room: Rooms", 0)] {
+        let mut exports = exports::Exports::default();
+        exports.read_text(&format!("impl Rooms for Room {{ fn join() {{}} }} export!({line});"));
+        assert_eq!(service::connections(&pool, &exports).len(), count, "{line}");
+        assert!(warnings::uncalled_handlers(&pool, &exports).is_empty(), "{line}");
+    }
+}
+
+#[test]
 fn required_fields_whose_default_is_not_zero_are_named() {
     let found = warnings::ignored_defaults(&pool(
         "syntax = 'proto2'; import 'google/protobuf/descriptor.proto'; enum Rank { LOW = 1; }

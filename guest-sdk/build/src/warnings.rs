@@ -54,7 +54,9 @@ pub(crate) fn uncalled_handlers(pool: &DescriptorPool, exports: &Exports) -> Vec
             Some(ExportedAs::OtherEntity) => "remove the handler, or move the rpc to an action",
             Some(ExportedAs::Action) | None => continue,
         };
-        let is_live = has_unary_match(&method) && !is_declared_command(&method);
+        let is_live = !method.is_client_streaming()
+            && has_unary_match(&method)
+            && !is_declared_command(&method);
         if is_live && exports.has_handler(&service, &handler) {
             found.push(format!(
                 "{service}::{handler} is never called, because the host answers the live method {} by a unary one; {cure}",

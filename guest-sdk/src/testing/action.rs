@@ -13,7 +13,7 @@ use super::together::ONLY_COMMANDS;
 use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
 use crate::action::{Action, Requests, Responses};
 use crate::call::{Call, UntypedCall};
-use crate::claims::{CALL_AS, Claims};
+use crate::claims::{CALL_AS, Claims, HAND_OVER};
 use crate::context::{Context, Invocation, NO_ENTITY, NO_TIMERS, Outcome, Reply};
 use crate::host::{self, Host};
 use crate::http::{HttpRequest, HttpResponse};
@@ -177,6 +177,10 @@ impl<A: Action> ActionScenario<A> {
         self.run_on(requests.into_iter().map(|request| request.encode_to_vec()).collect(), f)
     }
 
+    pub(super) fn handed_over(&self, ticket: &str) -> Option<UntypedCall> {
+        self.host.borrow().handed_over.get(ticket.parse::<usize>().ok()?).cloned()
+    }
+
     pub(super) fn pieces_of(&self, body: &[u8]) -> VecDeque<Vec<u8>> {
         body.chunks(self.host.borrow().piece_bytes()).map(Vec::from).collect()
     }
@@ -206,7 +210,7 @@ impl<A: Action> ActionScenario<A> {
 }
 
 impl<A: Action, R: PartialEq + Debug> Then<ActionScenario<A>, R> {
-    /// The action has used [`call_as`](Context::call_as), and only for this user.
+    /// The action has used [`call_as`](Context::call_as) or [`hand_over`](Context::hand_over), and only for this user.
     #[track_caller]
     pub fn then_called_as(self, user: impl Into<Claims>) -> Self {
         let mut users = self.scenario.host.borrow().users.clone();
@@ -262,11 +266,13 @@ struct FakeHost {
     secrets: BTreeMap<String, String>,
     /// The claims of each call on behalf of a user.
     users: Vec<String>,
+    /// A ticket is a place in this list.
+    handed_over: Vec<UntypedCall>,
 }
 
 /// The call as its target gets it, and the claims of its user.
 fn unwrapped(mut call: UntypedCall) -> (UntypedCall, Option<String>) {
-    if (&*call.service, &*call.method) != CALL_AS {
+    if !matches!((&*call.service, &*call.method), CALL_AS | HAND_OVER) {
         return (call, None);
     }
     let UserCall { service, method, payload, claims } =
@@ -327,6 +333,7 @@ impl Host for FakeHost {
     }
 
     fn call(&mut self, call: UntypedCall) -> Result<Vec<u8>, Rejection> {
+        let is_hand_over = (&*call.service, &*call.method) == HAND_OVER;
         let (call, user) = unwrapped(call);
         // `Claims` escapes the quotes within a text, so only the claim itself can match.
         let names_nobody =
@@ -336,6 +343,10 @@ impl Host for FakeHost {
             return Err(Rejection::new(Code::Internal, text));
         }
         self.users.extend(user);
+        if is_hand_over {
+            self.handed_over.push(call);
+            return Ok((self.handed_over.len() - 1).to_string().into_bytes());
+        }
         self.fakes.call(&call).unwrap_or_else(|| {
             let text = format!("nothing answers {}", target(&call));
             Err(Rejection::new(Code::Unimplemented, text))

@@ -10,7 +10,8 @@ use prost::{Message, Name};
 use super::schedule::{self, Schedule, Timed};
 use super::setters::command_setters;
 use super::together::{Participant, Party};
-use super::{Then, invocation_of, reencoded, reencoded_reply};
+use super::{Then, clients, invocation_of, reencoded, reencoded_reply};
+use crate::connection::ConnectionHost;
 use crate::context::{Context, Invocation, Outcome};
 use crate::entity::EventSourced;
 use crate::event::{Events, IntoEvents};
@@ -98,6 +99,7 @@ impl<E: EventSourced> Scenario<E> {
         let command = reencoded("the command", &command);
         let (handled, result) =
             self.run(self.invocation.clone(), |state, ctx| handler(state, ctx, command));
+        clients::run_closes(&mut self);
         Then::new(self.invocation.now_ms, self, handled, result.map(reencoded_reply))
     }
 
@@ -187,14 +189,18 @@ impl<E: EventSourced> Timed<E> for Scenario<E> {
         handle: impl FnOnce(&E, &mut Context<E>) -> Outcome<E, R>,
     ) -> (Handled, Result<Answer<R>, Rejection>) {
         let before = self.replayed_state();
-        let mut ctx = Context::new(invocation);
+        let draft = ConnectionHost::of_command(&self.schedule.clients, &invocation.metadata);
+        let mut ctx = Context::new(Invocation { connections: draft.clone(), ..invocation });
         let mut handled = Handled::default();
         let result = handle(&self.state, &mut ctx).and_then(|reply| {
             let (changes, finished) = ctx.finish();
+            draft.check_limits()?;
             self.party.run(&finished, &self.invocation)?;
             handled = Handled { events: events::<E>(changes), ..finished };
             apply_own(&mut self.state, &handled.events);
-            Ok(reply.answer(&self.state))
+            let answer = reply.answer(&self.state);
+            self.schedule.clients = draft.take_clients();
+            Ok(answer)
         });
         self.journal.extend_from_slice(&handled.events);
         self.check_replay(before, &handled.events);

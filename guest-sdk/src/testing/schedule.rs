@@ -1,9 +1,10 @@
-//! The timers and the expiry of an entity under test.
+//! The timers, the connections and the expiry of an entity under test.
 
 use std::time::Duration;
 
-use super::{calendar, metadata_of};
+use super::{calendar, clients, metadata_of};
 use crate::call::{PLANNED_MS, TIMER};
+use crate::connection::fake::FakeClient;
 use crate::context::{Context, Invocation, Outcome};
 use crate::lifetime::{Ending, Expiry, checked_ms};
 use crate::outcome::{Answer, Handled, StateChange, Timer, TimerChange, whole_ms};
@@ -30,7 +31,11 @@ pub(super) trait Timed<E> {
 }
 
 /// Each timer that becomes due sends its command, at its time. The entity expires at its own.
-pub(super) fn advance<E>(scenario: &mut impl Timed<E>, service: &Service<E>, duration: Duration) {
+pub(super) fn advance<E: 'static>(
+    scenario: &mut impl Timed<E>,
+    service: &Service<E>,
+    duration: Duration,
+) {
     let (schedule, invocation) = scenario.clock();
     schedule.fired.clear();
     schedule.has_expired = false;
@@ -53,6 +58,7 @@ pub(super) fn advance<E>(scenario: &mut impl Timed<E>, service: &Service<E>, dur
         let method = calendar::method_of(&timer);
         let _ = scenario
             .run(fired, |state, ctx| (service.dispatch)(state, ctx, method, &timer.payload));
+        clients::run_closes(scenario);
     }
 }
 
@@ -69,6 +75,7 @@ pub(super) struct Schedule {
     /// What a command has put in its place.
     expiry: Option<Expiry>,
     written: Written,
+    pub(super) clients: Vec<FakeClient>,
 }
 
 /// The entity's last write.
@@ -130,6 +137,7 @@ impl Schedule {
 
     fn end(&mut self) {
         self.timers.clear();
+        self.clients.iter_mut().for_each(FakeClient::lose_entity);
         (self.expiry, self.written) = (None, Written::Never);
     }
 

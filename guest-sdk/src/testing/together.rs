@@ -5,8 +5,8 @@ use std::collections::HashMap;
 
 use super::entity_key::entity_id;
 use super::fakes::target;
-use super::metadata_of;
 use super::schedule::Timed;
+use super::{clients, metadata_of};
 use crate::call::UntypedCall;
 use crate::context::Invocation;
 use crate::host;
@@ -42,6 +42,7 @@ struct EntityName {
 trait Called {
     fn scenario(&self) -> &dyn Any;
     fn copy(&self) -> Box<dyn Called>;
+    fn run_closes(&mut self);
     /// Returns whether the call has deleted the entity.
     fn call(&mut self, call: &UntypedCall, now_ms: u64) -> Result<bool, Rejection>;
 }
@@ -53,6 +54,10 @@ impl<E: 'static, S: Timed<E> + 'static> Called for (S, Dispatch<E>) {
 
     fn copy(&self) -> Box<dyn Called> {
         Box::new((self.0.copy(), self.1))
+    }
+
+    fn run_closes(&mut self) {
+        clients::run_closes(&mut self.0);
     }
 
     fn call(&mut self, call: &UntypedCall, now_ms: u64) -> Result<bool, Rejection> {
@@ -174,7 +179,8 @@ impl<E: 'static> Party<E> {
             };
             *is_deleted = called.map_err(|rejection| named(&name.address, rejection))?;
         }
-        for (place, (copy, _)) in copies {
+        for (place, (mut copy, _)) in copies {
+            copy.run_closes();
             self.participants[place].entity = copy;
         }
         Ok(())

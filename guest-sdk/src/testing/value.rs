@@ -8,7 +8,8 @@ use prost::Message;
 use super::schedule::{self, Schedule, Timed};
 use super::setters::command_setters;
 use super::together::{Participant, Party};
-use super::{Then, invocation_of, reencoded, reencoded_reply};
+use super::{Then, clients, invocation_of, reencoded, reencoded_reply};
+use crate::connection::ConnectionHost;
 use crate::context::{Context, Invocation, Outcome};
 use crate::instance::value::finish;
 use crate::lifetime::Ending;
@@ -86,6 +87,7 @@ impl<V: Value> ValueScenario<V> {
         let command = reencoded("the command", &command);
         let (handled, result) =
             self.run(self.invocation.clone(), |state, ctx| handler(state, ctx, command));
+        clients::run_closes(&mut self);
         Then::new(self.invocation.now_ms, self, handled, result.map(reencoded_reply))
     }
 
@@ -160,14 +162,18 @@ impl<V: Value> Timed<V> for ValueScenario<V> {
         invocation: Invocation,
         handle: impl FnOnce(&V, &mut Context<V>) -> Outcome<V, R>,
     ) -> (Handled, Result<Answer<R>, Rejection>) {
-        let mut ctx = Context::new(invocation);
+        let draft = ConnectionHost::of_command(&self.schedule.clients, &invocation.metadata);
+        let mut ctx = Context::new(Invocation { connections: draft.clone(), ..invocation });
         let mut handled = Handled::default();
         let result = handle(&self.state, &mut ctx).and_then(|reply| {
             let finished = finish(ctx);
+            draft.check_limits()?;
             self.party.run(&finished, &self.invocation)?;
             handled = finished;
             self.store(handled.state.clone());
-            Ok(reply.answer(&self.state))
+            let answer = reply.answer(&self.state);
+            self.schedule.clients = draft.take_clients();
+            Ok(answer)
         });
         self.schedule.store(&handled, self.invocation.now_ms);
         (handled, result)

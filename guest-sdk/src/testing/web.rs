@@ -1,6 +1,11 @@
 //! HTTP handlers under test.
 
+use std::fmt::Debug;
+
+use prost::Message;
+
 use super::{ActionScenario, Then};
+use crate::connection::StreamedMethod;
 use crate::http::{HttpRequest, HttpResponse};
 use crate::outcome::Answer;
 use crate::web::messages::{HandlerRequest, HandlerResponse, Header};
@@ -42,6 +47,21 @@ impl<H> Then<ActionScenario<H>, HttpResponse> {
             text,
             "the response has another body"
         );
+        self
+    }
+}
+
+impl<H: Handler> Then<ActionScenario<H>, HttpResponse> {
+    /// The response is that of a [`hand_over`](crate::Context::hand_over) to this method, with this request.
+    #[track_caller]
+    pub fn then_handed_over<C, R>(self, method: StreamedMethod<C, R>, request: C) -> Self
+    where
+        C: Message + Default + PartialEq + Debug,
+    {
+        let ticket = self.reply().headers.get(web::TICKET).unwrap_or_default();
+        let call = self.scenario.handed_over(ticket).expect("the response is no hand-over");
+        assert_eq!((&*call.service, &*call.method), (method.service, method.name));
+        assert_eq!(C::decode(&*call.payload).ok(), Some(request), "it has another request");
         self
     }
 }

@@ -4,13 +4,15 @@ use super::*;
 use crate::HttpRequest;
 use crate::testing::ActionScenario;
 
+const JOIN: StreamedMethod<String, String> = StreamedMethod::new("test.Rooms", "Join");
+
 #[derive(Default)]
 struct Site;
 
 impl Action for Site {}
 
 impl Handler for Site {
-    fn handle(&self, _: &mut Context<Self>, request: Request) -> Responded<Self> {
+    fn handle(&self, ctx: &mut Context<Self>, request: Request) -> Responded<Self> {
         let (head, body) = request.into_parts();
         Ok(Response::new(match head.uri.path() {
             "/lines" => ResponseBody::stream(|_, sender| {
@@ -23,6 +25,7 @@ impl Handler for Site {
                 }
                 Ok(())
             }),
+            "/room" => return ctx.hand_over("ada", JOIN, "lobby".into()),
             "/redirect" => {
                 return Ok(Response::builder().header("location", body.text()?).body("".into())?);
             }
@@ -76,4 +79,9 @@ fn limits_and_needs_become_the_json_of_their_options() {
             ("needs", r#"{"secrets":["KEY"],"otherOrigins":true}"#),
         ]
     );
+}
+
+#[test]
+fn a_hand_over_names_its_user_and_request() {
+    site().when_requested("/room").then_called_as("ada").then_handed_over(JOIN, "lobby".into());
 }
