@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Protocol
 
-from stead._contract import Answer, Effect, Place, RegisterClock, Tally, Target
+from stead._contract import Answer, Effect, HeldConnection, Place, RegisterClock, Tally, Target
 from stead.rejection import Code, Gone, Rejected
 
 if TYPE_CHECKING:
@@ -36,8 +36,19 @@ class HostData(Protocol):
     def vote(self, at: Place, vote: bool) -> None: ...
 
 
+class HostConnections(Protocol):
+    """The interface `connections` of the contract."""
+
+    def list_open(self) -> list[HeldConnection]: ...
+    def find(self, connection_id: str, /) -> HeldConnection | None: ...
+    def send(self, connection_id: str, payload: bytes, /) -> None: ...
+    def broadcast(self, method: str, payload: bytes, except_: list[str], /) -> None: ...
+    def attach(self, connection_id: str, attachment: bytes, /) -> None: ...
+    def close(self, connection_id: str, code: int, reason: str, /) -> None: ...
+
+
 class HostTasks(Protocol):
-    """The interfaces `tasks` and `requests` of the contract. Each `start` returns the number of a task."""
+    """The interfaces `tasks`, `requests` and `uploads` of the contract. Each `start` returns the number of a task."""
 
     def start_call(self, target: Target) -> int: ...
     def start_sleep(self, milliseconds: int) -> int: ...
@@ -45,6 +56,8 @@ class HostTasks(Protocol):
     def start_send(self, answer: Answer, effects: list[Effect]) -> int: ...
     def start_fetch(self, request: HttpRequest) -> int: ...
     def start_open(self, request: HttpRequest) -> int: ...
+    def start_upload(self, request: HttpRequest) -> int: ...
+    def start_write(self, upload: int, piece: bytes | None) -> int: ...
     def start_read(self, body: int) -> int: ...
     def close(self, body: int) -> None: ...
     def cancel(self, task: int) -> None: ...
@@ -60,6 +73,9 @@ class Host(Protocol):
 
     @property
     def data(self) -> HostData: ...
+
+    @property
+    def connections(self) -> HostConnections: ...
 
     def header(self, name: str, value: str) -> None:
         """Raises a `ValueError` that says what is wrong with the entry."""
@@ -84,6 +100,8 @@ class Host(Protocol):
     def secret(self, name: str) -> str:
         """Raises a `ValueError` that says what an operator has to do."""
 
+    def secret_names(self) -> list[str]: ...
+
 
 class NoHost:
     """Outside a component and a scenario."""
@@ -93,6 +111,10 @@ class NoHost:
     @property
     def data(self) -> HostData:
         raise RuntimeError("there is no host with replicated data: in a test, use `with scenario.data() as entity`")
+
+    @property
+    def connections(self) -> HostConnections:
+        raise RuntimeError("there is no host with connections: use a scenario of stead.testing")
 
     def header(self, name: str, value: str) -> None:
         pass
@@ -123,6 +145,9 @@ class NoHost:
 
     def secret(self, name: str) -> str:
         raise ValueError("there is no host to ask for secrets")
+
+    def secret_names(self) -> list[str]:
+        return []
 
 
 current: Host = NoHost()

@@ -5,26 +5,32 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Coroutine
 from datetime import UTC, datetime, timedelta
-from typing import Any, Generic, Literal, NoReturn, TypeVar, cast
+from typing import Any, Generic, Literal, NoReturn, TypeVar, cast, overload
 
 from stead import _host, _tasks
 from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Encoded, Target, Timer, TimerChange
 from stead._random import split_mix
 from stead.call import (
     CLAIM,
+    CONNECTION,
+    HAND_OVER,
     HOST,
     PLANNED_MS,
     STREAM_TURN,
+    TICKET,
     TIMEOUT_MS,
     TIMER,
     Call,
     Claims,
     Duration,
     Metadata,
+    StreamedCall,
+    first_request,
     whole_ms,
     with_calendar,
 )
-from stead.http import HttpRequest, HttpResponse, HttpStream
+from stead.connections import Connections
+from stead.http import Body, HttpRequest, HttpResponse, HttpStream, is_streamed
 from stead.lifetime import ERASE, NEVER_EXPIRE, expire_order, without_lifetime
 from stead.message import Message, encode
 from stead.rejection import Code, Rejected
@@ -179,7 +185,7 @@ def _or_rejected(function: Callable[..., R], *arguments: str) -> R:
 
 
 class EntityContext(AnyContext):
-    """What the contexts of entities have: atomic commands, timers, and the end of the entity."""
+    """What the contexts of entities have: atomic commands, connections, timers, and the end of the entity."""
 
     _timers: list[TimerChange] = []
     _ending: Literal["deleted", "erased"] | None = None
@@ -193,6 +199,32 @@ class EntityContext(AnyContext):
         the caller gets that rejection, and nothing is stored."""
         self._must_be_open("together(..)")
         _host.current.together(call._target())
+
+    @overload
+    def connections(self, method: Callable[[Any], StreamedCall[R]]) -> Connections[R, None]: ...
+
+    @overload
+    def connections(self, method: Callable[[Any], StreamedCall[R]], attached: type[S]) -> Connections[R, S]: ...
+
+    def connections(
+        self, method: Callable[[Any], StreamedCall[R]], attached: type[Message] | None = None
+    ) -> Connections[R, Any]:
+        """This entity's connections of a method, in any of its commands: `ctx.connections(RoomsClient.join, Member)`.
+        `attached` is the type of their attachments. A connection outlasts a deploy, so keep that type compatible."""
+        if hasattr(method, "__rpc__") or hasattr(method, "__self__"):
+            raise TypeError("ctx.connections takes the method of the service's client, such as RoomsClient.join")
+        call = first_request("connections", method(None))
+        if call.service != self._service:
+            raise TypeError(f"only an entity of {call.service} reaches its connections; call a command of that entity")
+        return Connections(call, attached, lambda: self._is_closed)
+
+    @property
+    def connection_id(self) -> str:
+        """The id of the connection whose turn this is. It is an error in any other command."""
+        found = self.metadata.get(CONNECTION)
+        if found is None:
+            raise TypeError("only the handlers of a connection have a connection_id")
+        return found
 
     def timer(
         self,
@@ -416,7 +448,7 @@ class AnyActionContext(AnyContext):
         *,
         method: str | None = None,
         headers: dict[str, str] | None = None,
-        body: bytes | str | None = None,
+        body: Body = None,
         timeout: Duration | None = None,
     ) -> HttpStream:
         """As `fetch`, for a body that is read as it arrives, and may have any size:
@@ -424,7 +456,7 @@ class AnyActionContext(AnyContext):
         with ctx.fetch_stream(url, body=question) as response:      # or `async with` and `async for`
             for line in response.lines(): ..
         """
-        return HttpStream(_request(url, method, headers, body, timeout))
+        return HttpStream(_request(url, method, headers, body, timeout), body)
 
 
 class ActionContext(AnyActionContext):
@@ -457,17 +489,27 @@ class ActionContext(AnyActionContext):
         _tasks.note_blocking()
         return _reply(call, _host.current.call(call._target_as(claims)))
 
+    def hand_over(self, claims: Claims, call: StreamedCall[Any]) -> dict[str, str]:
+        """Hands the client of an HTTP handler to a connection or a live method, as a user whom the handler has signed in.
+        Returns the headers of the response: `Response(headers=ctx.hand_over({"sub": name}, RoomsClient.join(request)))`.
+        Raises `Rejected` if the method's `(stead.allow)` refuses the user."""
+        if self._must_await():
+            return cast(dict[str, str], self.aio.hand_over(claims, call))
+        target = first_request("hand_over", call)._target_as(claims, HAND_OVER)
+        return {TICKET: _host.current.call(target).decode()}
+
     def fetch(
         self,
         url: str,
         *,
         method: str | None = None,
         headers: dict[str, str] | None = None,
-        body: bytes | str | None = None,
+        body: Body = None,
         timeout: Duration | None = None,
     ) -> HttpResponse:
         """Sends an HTTP request and waits for the answer: `ctx.fetch("https://api.example.com/prices").text()`. The
         method is GET, or POST if there is a body. Redirects are not followed. Raises `Rejected` if there is no answer.
+        A body that is a binary file or an iterable of bytes is streamed, and may have any size.
 
         The host adds the headers `host` and `content-length`, and waits at most 30 s to connect, for the first byte, and
         between bytes; `timeout` limits the whole exchange. The origin must be granted when the module is deployed: `stead
@@ -475,8 +517,11 @@ class ActionContext(AnyActionContext):
         """
         if self._must_await():
             return cast(HttpResponse, self.aio.fetch(url, method=method, headers=headers, body=body, timeout=timeout))
+        request = _request(url, method, headers, body, timeout)
+        if is_streamed(body):
+            return HttpStream(request, body)._whole()
         _tasks.note_blocking()
-        return _host.current.fetch(_request(url, method, headers, body, timeout))
+        return _host.current.fetch(request)
 
     def sleep(self, duration: Duration) -> None:
         """Waits. Raises `Gone` if the caller's deadline passes, or if the caller of a stream goes away."""
@@ -498,6 +543,11 @@ class AsyncActionContext(AnyActionContext):
         """Calls another function on behalf of a user."""
         return _tasks.Awaited("ctx.call_as", _called(call, call._target_as(claims)))
 
+    def hand_over(self, claims: Claims, call: StreamedCall[Any]) -> Coroutine[Any, Any, dict[str, str]]:
+        """Hands the client to a connection or a live method: `Response(headers=await ctx.hand_over(claims, call))`."""
+        target = first_request("hand_over", call)._target_as(claims, HAND_OVER)
+        return _tasks.Awaited("ctx.hand_over", _handed_over(target))
+
     def gone(self) -> Coroutine[Any, Any, None]:
         """Waits until `is_gone`."""
         return _tasks.Awaited("ctx.gone", self._signal().done())
@@ -508,11 +558,13 @@ class AsyncActionContext(AnyActionContext):
         *,
         method: str | None = None,
         headers: dict[str, str] | None = None,
-        body: bytes | str | None = None,
+        body: Body = None,
         timeout: Duration | None = None,
     ) -> Coroutine[Any, Any, HttpResponse]:
         """Sends an HTTP request."""
         request = _request(url, method, headers, body, timeout)
+        if is_streamed(body):
+            return _tasks.Awaited("ctx.fetch", HttpStream(request, body)._awhole())
         return _tasks.Awaited("ctx.fetch", _tasks.outcome(lambda host: host.start_fetch(request)))
 
     def sleep(self, duration: Duration) -> Coroutine[Any, Any, None]:
@@ -525,6 +577,11 @@ async def _called(call: Call[R], target: Target) -> R:
     return _reply(call, await _tasks.outcome(lambda host: host.start_call(target)))
 
 
+async def _handed_over(target: Target) -> dict[str, str]:
+    ticket: bytes = await _tasks.outcome(lambda host: host.start_call(target))
+    return {TICKET: ticket.decode()}
+
+
 def _reply(call: Call[R], reply: bytes) -> R:
     try:
         return call._answer(reply)
@@ -534,8 +591,12 @@ def _reply(call: Call[R], reply: bytes) -> R:
 
 
 def _request(
-    url: str, method: str | None, headers: dict[str, str] | None, body: bytes | str | None, timeout: Duration | None
+    url: str, method: str | None, headers: dict[str, str] | None, body: Body, timeout: Duration | None
 ) -> HttpRequest:
-    sent = body.encode() if isinstance(body, str) else body or b""
+    sent = b""
+    if isinstance(body, str):
+        sent = body.encode()
+    elif not is_streamed(body):
+        sent = cast(bytes, body or b"")
     method = method or ("GET" if body is None else "POST")
     return HttpRequest(method, url, dict(headers or {}), sent, None if timeout is None else whole_ms(timeout))

@@ -8,10 +8,10 @@ from collections.abc import AsyncIterable, Awaitable, Callable, Iterable
 from datetime import timedelta
 from typing import Any, Generic, Self, TypeVar
 
-from stead import _tasks
+from stead import _ambient, _tasks
 from stead._ambient import Ambient
 from stead.action import Action, ActionInstance
-from stead.call import Call, Duration, whole_ms
+from stead.call import TICKET, Call, Claims, Duration, StreamedCall, whole_ms
 from stead.http import HttpRequest, HttpResponse
 from stead.message import encode
 from stead.testing.entities import Scenario
@@ -79,6 +79,10 @@ class ActionScenario(Scenario, Generic[A]):
         """The claims of the action's last call, which its stand-in can read too; None unless that was a `call_as`."""
         return self._host.claims
 
+    def handed_over(self, response: HttpResponse, claims: Claims, call: StreamedCall[Any]) -> bool:
+        """Whether a handler's response has the headers of `ctx.hand_over(claims, call)`."""
+        return self._host.handed_over.get(response.headers.get(TICKET) or "") == (claims, call._call._target())
+
     @property
     def elapsed(self) -> timedelta:
         """How long the last call took by the clock of the scenario. Waits that overlap count once."""
@@ -97,5 +101,10 @@ class ActionScenario(Scenario, Generic[A]):
         host.began_ms, host.slept_ms = self._now_ms, 0
         clock = _ActionClock(self._now_ms if self._has_time else int(time.time() * 1000), host)
         with host.standing_in(), clock, FakeTasks(host).standing_in():
-            result, effects = self._action.handle(self._command(method.rpc.name, request))
+            command = self._command(method.rpc.name, request)
+            _ambient.metadata = command.metadata
+            try:
+                result, effects = self._action.handle(command)
+            finally:
+                _ambient.metadata = ()
         return Then(self, method, self._now_ms, result, host, effects=host.effects + effects)

@@ -11,11 +11,12 @@ from typing import Any
 
 from stead import _ambient, _host
 from stead._contract import Answer, Effect, Target
-from stead.call import CALL_AS, Call, UserCall
+from stead.call import CALL_AS, HAND_OVER, Call, UserCall
 from stead.function import named_types
 from stead.http import HttpRequest, HttpResponse
 from stead.message import decode, encode
 from stead.rejection import Code, Gone, Rejected
+from stead.testing.connections import FakeConnections
 from stead.testing.data import FakeData
 
 Web = Callable[[HttpRequest], Any]
@@ -67,6 +68,9 @@ class FakeHost:
     def __init__(self) -> None:
         self.fakes = Fakes()
         self.data = FakeData()
+        self.connections = FakeConnections({}, None)
+        #: The claims and the call of each hand-over, by its ticket.
+        self.handed_over: dict[str, tuple[dict[str, Any] | None, Target]] = {}
         self.headers: list[tuple[str, str]] = []
         self.trailers: list[tuple[str, str]] = []
         self.together_calls: list[Target] = []
@@ -111,12 +115,17 @@ class FakeHost:
 
     def call(self, target: Target) -> bytes:
         self.claims = None
-        if (target.service, target.method) == CALL_AS:
+        outer = target.service, target.method
+        if outer in (CALL_AS, HAND_OVER):
             call = decode(UserCall, target.payload)
             self.claims, target = json.loads(call.claims), Target(call.service, call.method, call.payload, [])
         if self.claims is not None and "sub" in self.claims and not _is_name(self.claims["sub"]):
             fault = "the claim sub is empty, or is not one text or number; leave it out for a visitor"
             raise Rejected(Code.INTERNAL, fault)
+        if outer == HAND_OVER:
+            ticket = f"ticket-{len(self.handed_over)}"
+            self.handed_over[ticket] = self.claims, target
+            return ticket.encode()
         fake = self.fakes.find(target)
         if fake is None:
             raise Rejected(Code.UNIMPLEMENTED, f"nothing answers {target.service}/{target.method}")
@@ -156,6 +165,9 @@ class FakeHost:
         if name not in self.secrets:
             raise ValueError(f"there is no secret {name}; give the scenario one with `with_secret`")
         return self.secrets[name]
+
+    def secret_names(self) -> list[str]:
+        return list(self.secrets)
 
     @contextmanager
     def standing_in(self) -> Iterator[None]:

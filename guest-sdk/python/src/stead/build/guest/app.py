@@ -7,7 +7,7 @@ import entity  # noqa: F401
 import importer
 import stdlib
 from componentize_py_types import Err, Ok
-from stead import __version__, _ambient, _host, _tasks, action, view
+from stead import __version__, _ambient, _environment, _host, _tasks, action, view
 from stead._contract import Command, Encoded, Outcome, StateChange
 from stead.call import whole_ms
 from stead.event_types import event_types
@@ -34,20 +34,22 @@ class Discovery:
 
 class Action:
     def handle(self, service: str, command: Command) -> Conclusion:
-        _ambient.call += 1
+        _ambient.begin_call(command.metadata)
         found = ACTIONS.get(service)
         if found is None:
             # An instance that has run an action runs nothing else.
             _ambient.sleep = _sleep
             _host.current.tasks = contract.Tasks()
             found = ACTIONS[service] = action.ActionInstance(FUNCTIONS[service])
+        _environment.misses.report_early()
         answer, effects = found.handle(command)
         return Conclusion(Err(answer) if isinstance(answer, Rejected) else Ok(answer), effects)
 
 
 class Replicated:
     def handle(self, service: str, entity_id: str, command: Command) -> Outcome:
-        _ambient.call += 1
+        _ambient.begin_call(command.metadata)
+        _environment.misses.report_early()
         try:
             return replicated.handle(FUNCTIONS[service], entity_id, command)
         except Rejected as rejected:
@@ -56,7 +58,7 @@ class Replicated:
 
 class View:
     def update(self, service: str, entity_id: str, row: Encoded | None, events: list[Encoded]) -> StateChange:
-        _ambient.call += 1
+        _ambient.begin_call()
         try:
             return view.update(FUNCTIONS[service], entity_id, row, events)
         except ValueError as fault:

@@ -11,7 +11,7 @@ from stead import _contract, _host
 from stead._contract import Answer, Effect, Target
 from stead.http import Headers, HttpRequest, HttpResponse
 from stead.rejection import Code, Gone, Rejected
-from wit_world.imports import atomic, calls, data, http, requests, response, secrets, tasks, types
+from wit_world.imports import atomic, calls, connections, data, http, requests, response, secrets, tasks, types, uploads
 
 #: The interfaces that the source of the project does not seem to use. The host is told so.
 unused: frozenset[str] = frozenset()
@@ -33,6 +33,7 @@ types.Due_AtMs = _contract.AtMs
 types.Timer = _contract.Timer
 types.TimerChange = _contract.TimerChange
 types.Outcome = _contract.Outcome
+connections.Connection = _contract.HeldConnection
 data.Clock_Time = _contract.ByTime
 data.Clock_ReverseTime = _contract.ByReverseTime
 data.Clock_Custom = _contract.ByCustom
@@ -75,6 +76,12 @@ class Tasks:
     def start_open(self, request: HttpRequest) -> int:
         return _started(requests.start_open, _request(request))
 
+    def start_upload(self, request: HttpRequest) -> int:
+        return _started(uploads.start_upload, _request(request))
+
+    def start_write(self, upload: int, piece: bytes | None) -> int:
+        return _started(uploads.start_write, upload, piece)
+
     def start_read(self, body: int) -> int:
         return _started(requests.start_read, body)
 
@@ -102,6 +109,7 @@ def _started(start: Callable[..., int], *arguments: object) -> int:
 
 
 class Imports:
+    connections = connections
     data = Data()
     tasks: Tasks | None = None
 
@@ -146,6 +154,9 @@ class Imports:
             return _response(http.fetch(_request(request)))
         except Err as refused:
             raise _rejected(refused.value) from None
+
+    def secret_names(self) -> list[str]:
+        return [] if "secrets" in unused else secrets.names()
 
     def secret(self, name: str) -> str:
         _must_be_seen("secrets", "secret")
