@@ -2,6 +2,7 @@
 
 import { announce } from "./announce.js";
 import { CLAIM, type Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf, withCalendar } from "./call.js";
+import { CONNECTION, Connections, type StreamsBothWays, streamsBothWays } from "./connections.js";
 import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, TimerChange } from "./contract.js";
 import { NO_BYTES, NONE } from "./contract.js";
 import { hasHost, host, orRejected } from "./host.js";
@@ -11,7 +12,7 @@ import { changedField, isAsStored } from "./instance/lost-change.js";
 import { ERASE, expireOrder, NEVER_EXPIRE, withoutLifetime } from "./lifetime.js";
 import { loop } from "./loop.js";
 import type { EventTypes } from "./older.js";
-import type { Init, MessageType, Typed } from "./protobuf/types.js";
+import type { Init, MessageType, Method, Typed } from "./protobuf/types.js";
 import { Random } from "./random.js";
 import { Code } from "./rejection.js";
 import { Forward, NOTHING, type Nothing } from "./reply.js";
@@ -159,6 +160,21 @@ export abstract class EntityContext extends CommandContext {
   /** The name of the timer that sent this command; undefined if a caller did. */
   get firedTimer(): string | undefined {
     return this.metadata.get(TIMER);
+  }
+
+  /** The id of the connection whose opening, message or close this command is. It is an error in other commands. */
+  get connectionId(): string {
+    const id = this.metadata.get(CONNECTION);
+    if (id === undefined) throw new TypeError("no connection has sent this command, so it has no ctx.connectionId; list them with ctx.connections");
+    return id;
+  }
+
+  /** The entity's open connections of a method: `ctx.connections(Rooms.join).broadcast(note)`. `attachment` is the type of their attachments. */
+  connections<I extends object, O extends object, A extends object = never>(method: Method<I, O> & StreamsBothWays, attachment?: MessageType<A>): Connections<O, A> {
+    if (method?.service !== this.service_ || !streamsBothWays(method)) {
+      throw new TypeError(`ctx.connections takes a method of ${this.service_} whose request and response are streams`);
+    }
+    return new Connections(this.command_, method, attachment);
   }
 
   /**

@@ -3,8 +3,10 @@
 import { prepare } from "#codec";
 import { type ActionType, RUNNER } from "./action.js";
 import { appendedFields } from "./appended.js";
+import { streamsBothWays } from "./connections.js";
 import type { EntityType, Entry } from "./contract.js";
 import { type ActionContext, Context, type ReplicatedContext, type ValueContext } from "./context.js";
+import { type ConnectionHandlers, connectionHandlers } from "./instance/connection.js";
 import type { Entity } from "./instance/entity.js";
 import { type EventSourced, EventSourcedEntity, type Route } from "./instance/event-sourced.js";
 import { ReplicatedType } from "./instance/replicated.js";
@@ -15,7 +17,7 @@ import { methodsOf } from "./protobuf/service.js";
 import type { Events, Init, MessageOf, MessageType, Method, Service } from "./protobuf/types.js";
 import type { ActionReply, Nothing, Reply } from "./reply.js";
 import { similarName } from "./similar-name.js";
-import { isLive, warnOfUncalledHandlers } from "./uncalled.js";
+import { isConnection, isLive, warnOfUncalledHandlers } from "./uncalled.js";
 import type { ViewType } from "./view.js";
 import type { Workflow, WorkflowHandlers } from "./workflow/ctx.js";
 import { WorkflowEntity, workflowMethods } from "./workflow/instance.js";
@@ -123,7 +125,8 @@ export function eventSourced<
   P extends MessageType<any>,
   const O extends readonly Older[] = readonly [],
 >(
-  entity: new () => EventSourcedClass<S, Context<Events<E[number]>>, EventSourced<Events<E[number]>, Init<MessageOf<P>>>>,
+  entity: new () => EventSourcedClass<S, Context<Events<E[number]>>, EventSourced<Events<E[number]>, Init<MessageOf<P>>>> &
+    NoInfer<ConnectionHandlers<S, Context<Events<E[number]>>>>,
   options: EntitySettings & Expiry & Trimming & {
     service: S;
     /** The types of all events that were ever stored, except those in `older`. */
@@ -157,7 +160,7 @@ export function eventSourced<
  *     value(Profile, { service: Profiles, journal: "profile", state: Stored, history: 10 })
  */
 export function value<S extends Service, P extends MessageType<any>>(
-  entity: new () => Handlers<S, ValueContext<MessageOf<P>>>,
+  entity: new () => Handlers<S, ValueContext<MessageOf<P>>> & NoInfer<ConnectionHandlers<S, ValueContext<MessageOf<P>>>>,
   options: EntitySettings & Expiry & {
     service: S;
     /** The type of the state. */
@@ -300,14 +303,16 @@ export function described(
 function byName(kind: string, service: Service, code: new () => object): Map<string, Method> {
   warnOfUncalledHandlers(kind, service, code);
   const methods = methodsOf(service).filter((method) => !isLive(kind, service, method));
-  const missing = methods.find(({ handler }) => typeof code.prototype[handler] !== "function");
-  if (missing) {
+  for (const method of methods) {
+    const handlers = isConnection(kind, method) ? connectionHandlers(service, method) : [method.handler];
+    const missing = handlers.find((handler) => typeof code.prototype[handler] !== "function");
+    if (missing === undefined) continue;
     const others = Object.getOwnPropertyNames(code.prototype).filter((name) => !Object.hasOwn(service, name));
-    const similar = similarName(missing.handler, others);
-    const mayBeLive = kind === "replicated" && missing.streamsResponse;
+    const similar = similarName(missing, others);
+    const mayBeLive = kind === "replicated" && method.streamsResponse;
     const cure = mayBeLive ? " for a (stead.streamed_command); for a live method, add a unary rpc with the same request and response" : "";
     const hint = similar ? `; is ${similar} misspelt?` : cure;
-    throw new TypeError(`the class ${code.name} has no method ${missing.handler}, which ${service.$type} needs${hint}`);
+    throw new TypeError(`the class ${code.name} has no method ${missing}, which ${service.$type} needs${hint}`);
   }
   return new Map(methods.map((method) => [method.method, method]));
 }
@@ -317,6 +322,9 @@ function withFreeHandlers(service: Service, code: new () => object, hasSnapshots
   const renamed = { ...service };
   for (const name of OWN_METHODS) {
     const method = service[name] as Method | undefined;
+    if (method && streamsBothWays(method)) {
+      throw new TypeError(`rename the connection ${service.$type}.${method.method}, because ${name} is a method of every event-sourced entity`);
+    }
     if (!method || method.streamsResponse) continue;
     if (typeof code.prototype[`${name}_`] === "function") {
       renamed[name] = Object.assign(method.bind(undefined), method, { handler: `${name}_` });
@@ -331,7 +339,9 @@ function withFreeHandlers(service: Service, code: new () => object, hasSnapshots
 const ONE_PARAMETER = /^[\w$]+\s*\(\s*[\w$]*\s*\)/;
 
 function routes(code: new () => object, methods: ReadonlyMap<string, Method>): Map<string, Route> {
-  const route = ({ handler, request, response }: Method): Route => {
+  const route = (method: Method): Route => {
+    const { handler, request, response } = method;
+    if (streamsBothWays(method)) return { handler, request, response, takesCommand: true, isConnection: true };
     const source = Function.prototype.toString.call(code.prototype[handler]);
     return { handler, request, response, takesCommand: !ONE_PARAMETER.test(source) || source.includes("arguments") };
   };

@@ -1,5 +1,6 @@
 // The host's functions for the running call: the imports of the contract, or a test's stand-in for them.
 
+import type { HostConnections } from "./connections.js";
 import type { Answer, Effect, HttpRequest, Place, RegisterClock, Tally, Target } from "./contract.js";
 import type { Loop } from "./loop.js";
 import { type Code, Rejection } from "./rejection.js";
@@ -31,6 +32,7 @@ export interface Host {
   addHeader(name: string, value: string): void;
   addTrailer(name: string, value: string): void;
   readonly data: HostData;
+  readonly connections: HostConnections;
 }
 
 /** The interface `data` of the contract. */

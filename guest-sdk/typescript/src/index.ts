@@ -3,6 +3,7 @@
 import "./console.js";
 
 export { Call, Metadata } from "./call.js";
+export type { Connections } from "./connections.js";
 export { ActionContext, Context, ReplicatedContext, type Schedule, ValueContext } from "./context.js";
 export { Deleted, Deleted_Reason } from "./deleted.js";
 export {
@@ -19,6 +20,7 @@ export {
   workflow,
 } from "./functions.js";
 export type { FetchOptions, FetchResponse } from "./http.js";
+export type { ConnectionReply } from "./instance/connection.js";
 export type { EventSourced } from "./instance/event-sourced.js";
 export { older, type Older } from "./older.js";
 export { Any, dateOf, Duration, pack, Timestamp, timestampOf, unpack } from "./protobuf/google.js";

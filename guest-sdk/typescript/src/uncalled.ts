@@ -1,14 +1,19 @@
 // Finds the handlers of methods that the host or the SDK answers itself.
 
+import { streamsBothWays } from "./connections.js";
 import { methodsOf } from "./protobuf/service.js";
 import type { Method, Service } from "./protobuf/types.js";
 
 /** The SDK calls these methods of a class, also if an rpc has the same name. */
 const OWN_METHODS: Record<string, string[]> = { "event-sourced": ["apply", "snapshot", "restore"], workflow: ["run"] };
 
+export function isConnection(kind: string, method: Method): boolean {
+  return (kind === "event-sourced" || kind === "value") && streamsBothWays(method);
+}
+
 /** Whether the host answers the method by a unary one. A replicated entity without such a one has a streamed command. */
 export function isLive(kind: string, service: Service, method: Method): boolean {
-  if (!method.streamsResponse || kind === "action") return false;
+  if (!method.streamsResponse || kind === "action" || isConnection(kind, method)) return false;
   if (kind !== "replicated") return true;
   const unary = methodsOf(service).filter((other) => !other.streamsResponse);
   return unary.some(({ request, response }) => request === method.request && response === method.response);

@@ -2,7 +2,7 @@
 
 use crate::bindings::exports::stead::function::action::Conclusion;
 use crate::bindings::stead::function::types::*;
-use crate::bindings::stead::function::{calls, data, http, tasks};
+use crate::bindings::stead::function::{calls, connections, data, http, tasks};
 use crate::convert::{FromJs, ToJs, expected};
 use crate::js::{Js, Value, atom};
 
@@ -53,6 +53,7 @@ records_to_js! {
     Message { type_name: "typeName", data }
     MetadataEntry { name, value }
     Rejection { code, message, details }
+    connections::Connection { id, method, attachment }
     data::Tally { votes_for: "votesFor", voters, mine }
     tasks::HttpResponse { status, headers, body }
 }

@@ -1,7 +1,7 @@
 //! The functions that JavaScript can call: those of the host, and those of the engine.
 
 use crate::bindings::stead::function::{
-    atomic, calls, data, http, output, requests, response, secrets, tasks, uploads,
+    atomic, calls, connections, data, http, output, requests, response, secrets, tasks, uploads,
 };
 use crate::convert::{FromJs, ToJs};
 use crate::js::{self, Atom, Js, Value};
@@ -38,6 +38,9 @@ pub fn engine() -> Js<Value> {
         wait(timeout_ms: Option<u32>) => tasks::wait(timeout_ms);
         utf8(text: String) => text.into_bytes();
     };
+    let host = host()?
+        .with(Atom::new("data"), replicated_data()?)?
+        .with(Atom::new("connections"), entity_connections()?)?;
     engine?
         .with(Atom::new("textOf"), Value::function(bytes::text_of)?)?
         .with(Atom::new("lenientText"), Value::function(bytes::lenient_text)?)?
@@ -56,7 +59,7 @@ pub fn engine() -> Js<Value> {
         .with(Atom::new("message"), Value::function(protobuf::declare)?)?
         .with(Atom::new("prepare"), Value::function(protobuf::prepare)?)?
         .with(Atom::new("watchMessages"), Value::function(protobuf::watch)?)?
-        .with(Atom::new("host"), host()?.with(Atom::new("data"), replicated_data()?)?)
+        .with(Atom::new("host"), host)
 }
 
 fn host() -> Js<Value> {
@@ -79,6 +82,17 @@ fn host() -> Js<Value> {
         secretNames() => secrets::names();
         addHeader(name: String, value: String) => response::header(&name, &value);
         addTrailer(name: String, value: String) => response::trailer(&name, &value);
+    }
+}
+
+fn entity_connections() -> Js<Value> {
+    functions! {
+        listOpen() => connections::list_open();
+        find(id: String) => connections::find(&id);
+        send(id: String, payload: Bytes) => connections::send(&id, &payload);
+        broadcast(method: String, payload: Bytes, except: Vec<String>) => connections::broadcast(&method, &payload, &except);
+        attach(id: String, attachment: Bytes) => connections::attach(&id, &attachment);
+        close(id: String, code: u32, reason: String) => connections::close(&id, code, &reason);
     }
 }
 

@@ -27,7 +27,7 @@ export function connect(settings: Settings): Connection {
           room++;
         }
       }
-      if (yield* overSocket(settings, attempt)) return;
+      if (yield* overSocket(settings, this, attempt)) return;
       // A browser does not tell why a WebSocket was refused, so ask over HTTP. Behind a proxy without WebSockets, this polls.
       const refused = (): NoResponse => new NoResponse("the WebSocket did not open");
       const first = await within(attempt.signal, settings.heartbeatMs, refused, (signal) => stream(transport, { ...attempt, signal }).next());
@@ -35,6 +35,7 @@ export function connect(settings: Settings): Connection {
       yield first.value;
       throw refused();
     },
+    socket: (url, protocols) => new WebSocket(url, protocols),
     close() {},
   };
 }

@@ -3,13 +3,17 @@
 import { connect } from "#connection";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { type Call, IDEMPOTENCY_KEY, TIMEOUT_MS } from "../call.js";
-import type { MessageType } from "../protobuf/types.js";
+import type { StreamsBothWays } from "../connections.js";
+import type { Init, MessageType, Method } from "../protobuf/types.js";
 import { decodeDelay, RETRY_INFO } from "../retry-info.js";
-import { type Connection, ForeignResponse, markOf, NoResponse } from "./connection.js";
+import { type Attempt, type Connection, ForeignResponse, markOf, NoResponse, type Settings } from "./connection.js";
+import { type Carrier, type ConnectOptions, EntityConnection } from "./entity-connection.js";
+import { CallAtPath, pathOf } from "./handler-path.js";
 import { Heartbeat } from "./heartbeat.js";
 import { CommandOrder } from "./order.js";
 import { Backoff, RepeatableMethods } from "./retries.js";
 import { linked, until, within } from "./signals.js";
+import { overSocket, whyRefused } from "./socket.js";
 import { callerOf, Tokens, type TokenSource } from "./tokens.js";
 import { WriteTokens } from "./write-tokens.js";
 
@@ -60,6 +64,7 @@ export function createClient(options: ClientOptions = {}): Client {
 
 /** Makes the calls that generated services describe: `client.call(Seat.hold({ id: "A1" }))`. Failures are `ConnectError`s. */
 export class Client {
+  private readonly settings: Settings;
   private readonly connection: Connection;
   private readonly tokens: Tokens;
   private readonly heartbeat: Heartbeat;
@@ -74,7 +79,8 @@ export class Client {
     const url = baseUrl(options.url);
     const heartbeatMs = duration("heartbeatMs", options.heartbeatMs ?? 15_000);
     this.timeoutMs = duration("timeoutMs", options.timeoutMs ?? 30_000);
-    this.connection = connect({ url, http2: options.http2, heartbeatMs });
+    this.settings = { url, http2: options.http2, heartbeatMs };
+    this.connection = connect(this.settings);
     this.tokens = new Tokens(options.token);
     this.heartbeat = new Heartbeat(this.connection, heartbeatMs);
     this.methods = new RepeatableMethods(url, this.connection, this.closing.signal);
@@ -153,8 +159,50 @@ export class Client {
   async *watch<R extends object>(call: Call<R>, options: WatchOptions = {}): AsyncGenerator<R, void> {
     if (call.metadata.length > 0) throw new TypeError("a subscription has no metadata, key or timeout; end it with a signal");
     const scope = this.begin(options.signal);
+    // A handler cannot hand over to an action.
+    const isRepeatable = pathOf(call) !== undefined;
+    yield* this.reconnecting(call, scope, options, isRepeatable, (attempt, controller) => this.results(call, attempt, controller));
+  }
+
+  private async *results<R extends object>(call: Call<R>, attempt: Attempt, controller: AbortController): AsyncGenerator<R, void> {
+    this.heartbeat.guard(controller);
+    for await (const payload of pathOf(call) === undefined ? this.connection.subscribe(attempt) : this.handedOver(attempt)) {
+      attempt.signal.throwIfAborted();
+      this.heartbeat.restart();
+      yield decode(call, payload);
+    }
+  }
+
+  private async *handedOver(attempt: Attempt): AsyncGenerator<Uint8Array, void> {
+    const hasOpened = yield* overSocket(this.settings, this.connection, attempt);
+    if (!hasOpened) throw await whyRefused(this.settings, this.connection, attempt);
+  }
+
+  /**
+   * Opens a connection to an entity, and again after each interruption. `opening` is the request that names the entity, or the path
+   * of an HTTP handler that hands the connection over.
+   */
+  connect<I extends object, O extends object>(method: Method<I, O> & StreamsBothWays, opening: Init<I> | string, options: ConnectOptions<O>): EntityConnection<I, O> {
+    if (!method?.streamsRequest || !method.streamsResponse || typeof options?.onMessage !== "function") {
+      throw new TypeError("client.connect takes a method whose request and response are streams: client.connect(Rooms.join, { room }, { onMessage })");
+    }
+    const call = typeof opening === "string" ? new CallAtPath(method, opening) : method(opening);
+    const scope = this.begin(options.signal);
+    const repeat: Carrier["repeat"] = (attempt) => this.reconnecting(call, scope, options, true, attempt);
+    return new EntityConnection({ settings: this.settings, connection: this.connection, scope, repeat }, method, options);
+  }
+
+  /** What `open` yields, over as many attempts as it takes. Unless the call `isRepeatable` for certain, this asks the host. */
+  private async *reconnecting<T>(
+    call: Attempt["target"],
+    scope: AbortController,
+    options: WatchOptions,
+    isRepeatable: boolean,
+    open: (attempt: Attempt, controller: AbortController) => AsyncIterable<T>,
+  ): AsyncGenerator<T, void> {
     let backoff = new Backoff();
-    let [wasRefused, isChallenged, isRepeatable] = [false, false, false];
+    let wasRefused = false;
+    let isChallenged = false;
     try {
       for (;;) {
         const attempt = linked(scope.signal);
@@ -164,12 +212,9 @@ export class Client {
         let failure: ConnectError;
         try {
           token = await this.tokens.get(signal);
-          this.heartbeat.guard(attempt);
-          for await (const payload of this.connection.subscribe({ target: call, token, writes: this.writes, signal })) {
-            signal.throwIfAborted();
-            this.heartbeat.restart();
+          for await (const value of open({ target: call, token, writes: this.writes, signal }, attempt)) {
             liveSince ??= Date.now();
-            yield decode(call, payload);
+            yield value;
           }
           signal.throwIfAborted();
           return;
@@ -182,7 +227,7 @@ export class Client {
         }
         if (liveSince !== undefined || failure.code !== Code.Unauthenticated) wasRefused = false;
         if (failure.code === Code.Unauthenticated) {
-          // After a result, it means that a deploy has changed the rules. The token may still do.
+          // After a result, a deploy may have changed the rules, so the token may still do.
           if (liveSince === undefined) {
             this.tokens.refuse(token);
             if (wasRefused || !this.tokens.canRefresh) throw failure;
@@ -290,6 +335,7 @@ function decode<R extends object>(call: Call<R>, payload: Uint8Array): R {
 }
 
 function readMetadata(call: Pick<Call, "metadata">): { headers: Headers; timeoutMs?: number } {
+  if (pathOf(call) !== undefined) throw new TypeError("atPath is only for client.watch and useLive; request other paths with fetch");
   const read: { headers: Headers; timeoutMs?: number } = { headers: new Headers() };
   for (const { name, value } of call.metadata) {
     if (name === TIMEOUT_MS) read.timeoutMs = duration("withTimeout", Number(value));

@@ -31,6 +31,7 @@ export interface Connection {
   stream(attempt: Attempt): AsyncIterable<Uint8Array>;
   /** A stream that stays open for long, and whose reader needs only the newest message. */
   subscribe(attempt: Attempt): AsyncIterable<Uint8Array>;
+  socket(url: string, protocols: string[]): WebSocket;
   close(): void;
 }
 

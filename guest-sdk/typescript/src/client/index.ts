@@ -2,4 +2,6 @@
 
 export { Code, ConnectError } from "@connectrpc/connect";
 export { type CallOptions, Client, type ClientOptions, createClient, detailsOf, type WatchOptions } from "./client.js";
+export type { ConnectOptions, EntityConnection } from "./entity-connection.js";
+export { atPath } from "./handler-path.js";
 export type { TokenSource } from "./tokens.js";

@@ -1,5 +1,6 @@
 // Node.js: calls and subscriptions share a connection with HTTP/2.
 
+import { createRequire } from "node:module";
 import type { Transport } from "@connectrpc/connect";
 import { createConnectTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { type Attempt, type Connection, NoResponse, type Settings, stream, unary } from "./connection.js";
@@ -66,11 +67,20 @@ class Exchange {
   }
 }
 
+/** Node.js 20 has no WebSocket of its own. The package is loaded late, because most clients open no socket. */
+function socket(url: string, protocols: string[]): WebSocket {
+  const Socket = createRequire(import.meta.url)("ws") as typeof WebSocket;
+  const opened = new Socket(url, protocols);
+  // A close follows each error. Without a listener, the error would end the process.
+  opened.onerror = () => {};
+  return opened;
+}
+
 export function connect({ url: baseUrl, http2 = true, heartbeatMs }: Settings): Connection {
   if (!http2) {
     const transport = createConnectTransport({ baseUrl, httpVersion: "1.1" });
     const read = (attempt: Attempt): AsyncIterable<Uint8Array> => stream(transport, attempt);
-    return { unary: (attempt) => unary(transport, attempt), stream: read, subscribe: read, close() {} };
+    return { unary: (attempt) => unary(transport, attempt), stream: read, subscribe: read, socket, close() {} };
   }
   const sessions = new Set<Session>();
 
@@ -124,6 +134,7 @@ export function connect({ url: baseUrl, http2 = true, heartbeatMs }: Settings): 
     },
     stream: streamed,
     subscribe: streamed,
+    socket,
     close() {
       for (const { manager } of sessions) manager.abort();
     },

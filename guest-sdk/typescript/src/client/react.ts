@@ -4,6 +4,7 @@ import { ConnectError } from "@connectrpc/connect";
 import { useEffect, useState } from "react";
 import type { Call } from "../call.js";
 import type { Client } from "./client.js";
+import { pathOf } from "./handler-path.js";
 
 export interface Live<R> {
   /** The newest result for this request. It stays during an interruption, and after an error, until the client is closed. */
@@ -18,7 +19,7 @@ const WAITING: Live<never> = { data: undefined, error: undefined, isLive: false 
 
 /** Subscribes while the component is mounted, and anew when the bytes of the request change. Without a call, it waits. */
 export function useLive<R extends object>(client: Client, call: Call<R> | null | undefined | false): Live<R> {
-  const key = call ? `${call.service}/${call.method}/${call.payload.join()}` : undefined;
+  const key = call ? `${call.service}/${call.method}/${pathOf(call) ?? call.payload.join()}` : undefined;
   const [state, setState] = useState<{ client: Client; key: string | undefined; live: Live<R> }>();
   useEffect(() => {
     if (!call) return;

@@ -6,6 +6,7 @@ import { asksForJson, jsonOutcome } from "../picture-json.js";
 import type { MessageType, Method } from "../protobuf/types.js";
 import { Code, decodeRequest, Rejection } from "../rejection.js";
 import { answerOf } from "../reply.js";
+import { answerOfTurn, handlerOfTurn } from "./connection.js";
 import { type Entity, refusePromise, stored } from "./entity.js";
 
 /** The methods of an event-sourced entity, beside those of its service. */
@@ -34,6 +35,7 @@ export interface EventSourcedType extends EventTypes {
 export interface Route extends Pick<Method, "handler" | "request" | "response"> {
   /** If the handler does not take its command, that is not decoded. */
   takesCommand: boolean;
+  isConnection?: true;
 }
 
 /** In a component, `engine/src/event_sourced.rs` takes the usual paths of `apply` and `handle` in their place. */
@@ -71,7 +73,10 @@ export class EventSourcedEntity implements Entity {
     const method = this.type.methods.get(command.method);
     if (!method) throw new Rejection(Code.Unimplemented, `${this.type.service} has no method ${command.method}`);
     const context = this.type.context(command, this.id);
-    const reply = this.state[method.handler](context, method.takesCommand && decodeRequest(method.request, command.payload));
+    // Hides the engine's faster `emit`, which serves only the commands that the engine runs itself.
+    if (method.isConnection) context.emit = Context.prototype.emit;
+    const handler = method.isConnection ? handlerOfTurn(method.handler, command) : method.handler;
+    const reply = this.state[handler](context, method.takesCommand && decodeRequest(method.request, command.payload));
     const events = Context.takeEvents(context);
     try {
       this.apply(events);
@@ -85,7 +90,8 @@ export class EventSourcedEntity implements Entity {
   outcome(method: Route, context: Context, reply: any): Outcome {
     if (typeof reply === "function") reply = reply();
     if (reply?.then) refusePromise(method.handler, reply);
-    return Context.outcome(context, answerOf(method.handler, method.response, reply));
+    const answer = method.isConnection ? answerOfTurn : answerOf;
+    return Context.outcome(context, answer(method.handler, method.response, reply));
   }
 
   /** After a rejection the host would store no event and keep the changed state. After a crash it loads the entity again. */
@@ -97,7 +103,8 @@ export class EventSourcedEntity implements Entity {
   /** The engine reads these once for each type. */
   tables() {
     const { methods, events, context } = this.type;
-    return { methods: [...methods], events: [...events.values()], contextPrototype: Object.getPrototypeOf(context(undefined!, "")) };
+    const unary = [...methods].filter(([, route]) => !route.isConnection);
+    return { methods: unary, events: [...events.values()], contextPrototype: Object.getPrototypeOf(context(undefined!, "")) };
   }
 
   snapshot(): Message | null {

@@ -7,6 +7,7 @@ import { Code, decodeRequest, Rejection } from "../rejection.js";
 import { answerOf } from "../reply.js";
 import { reportSlip } from "../slips/report.js";
 import { stateReads } from "../slips/state-reads.js";
+import { answerOfTurn, handlerOfTurn } from "./connection.js";
 import { type Entity, refusePromise, stored } from "./entity.js";
 import { writtenValues } from "./lost-change.js";
 
@@ -70,12 +71,14 @@ export class ValueEntity implements Entity {
     }
   }
 
-  private run({ handler, request, response }: Method, command: Command): Outcome {
+  private run(method: Method, command: Command): Outcome {
+    const { request, response, streamsRequest: isConnection } = method;
+    const handler = isConnection ? handlerOfTurn(method.handler, command) : method.handler;
     const context = ValueContext.of(command, this.id, this.type.service, this.type.state, this.state);
     let reply = this.handlers[handler](context, decodeRequest(request, command.payload));
     if (typeof reply === "function") reply = reply();
     refusePromise(handler, reply);
-    const answer = answerOf(handler, response, reply);
+    const answer = isConnection ? answerOfTurn(method.handler, response, reply) : answerOf(handler, response, reply);
     this.state = ValueContext.after(context);
     const stateChange = ValueContext.change(context);
     if (stateChange.tag === "none") {

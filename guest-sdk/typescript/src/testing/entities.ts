@@ -2,7 +2,8 @@
 
 import { deepStrictEqual, fail } from "node:assert";
 import { Ambient, seedOf, within } from "../ambient.js";
-import { PLANNED_MS, TIMER } from "../call.js";
+import { CLAIM, PLANNED_MS, STREAM_TURN, TIMER } from "../call.js";
+import { CONNECTION, streamsBothWays } from "../connections.js";
 import { type Command, type Message, NONE, type Outcome as Handled, type StateChange } from "../contract.js";
 import { type Registered, registeredFor } from "../functions.js";
 import type { Entity } from "../instance/entity.js";
@@ -12,6 +13,7 @@ import { picture as fields } from "../picture.js";
 import { methodsOf } from "../protobuf/service.js";
 import type { Init, MessageType, Method, Typed } from "../protobuf/types.js";
 import { Rejection } from "../rejection.js";
+import { type MayBeRejected, TestConnection } from "./connections.js";
 import { elsewhere, mustAgree, ONLY_APPLY, otherTimes } from "./determinism.js";
 import { FakeHost, Invocation } from "./fakes.js";
 import { EntityOutcome, type Happened } from "./outcome.js";
@@ -78,13 +80,17 @@ export abstract class EntityScenario<C extends Class> {
     [host.headers, host.trailers, host.together] = [[], [], []];
     const command: Command = invocation.command(method.method, method.request.encode(request));
     const common = { method, nowMs: invocation.nowMs, host: { headers: host.headers, trailers: host.trailers } };
+    const undoConnections = host.connections.beginCommand();
     try {
       // The entity uses the same object for each outcome.
       const clock = invocation.hasTime ? { nowMs: invocation.nowMs } : undefined;
       const handled = { ...(within(clock, () => host.during(() => entity.handle(command))) as Handled) };
       const { answer, effects, timers } = handled;
+      const { current } = host.connections;
+      if (current && answer.tag === "reply") host.connections.send(current.id, answer.val);
       return { happened: { ...common, result: answer, effects, timers, together: host.together }, handled };
     } catch (error) {
+      undoConnections();
       if (!(error instanceof Rejection)) throw error;
       return { happened: { ...common, result: error, effects: [], timers: [] } };
     } finally {
@@ -94,7 +100,7 @@ export abstract class EntityScenario<C extends Class> {
 }
 
 /** An entity that can have timers, and that can end. `O` is the outcome of a command. */
-export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C> {
+export abstract class TimedScenario<C extends Class, O extends MayBeRejected> extends EntityScenario<C> {
   /** The outcomes of the timers that the last `advance` has fired. */
   fired: O[] = [];
   /** Whether the entity has expired during the last `advance`. */
@@ -106,6 +112,24 @@ export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C
   protected abstract readonly kind: string;
 
   abstract when<K extends Handler<C>>(handler: K, request?: Request<C, K>): O;
+
+  /** Opens a connection, as the caller with these claims: `connect("join", { room: "tea" }, { sub: "ada" })`. */
+  connect<K extends Handler<C>>(handler: K, opening: Request<C, K> = {} as Request<C, K>, claims: Record<string, string> = {}): TestConnection<Request<C, K>, O> {
+    const method = find(this.code, this.kind, handler)[1]!;
+    if (!streamsBothWays(method)) throw new TypeError(`${handler} is no connection, whose request and response are streams; run it with \`when\``);
+    const ofOpening = { ...this.invocation.metadata };
+    for (const [name, value] of Object.entries(claims)) ofOpening[CLAIM + name] = value;
+    const ofLaterTurns = Object.fromEntries(Object.entries(ofOpening).filter(([name]) => name.startsWith(CLAIM)));
+    return new TestConnection(this.host.connections, method, opening as object, (id, turn, request) => {
+      const { metadata } = this.invocation;
+      this.withMetadata({ ...(turn === "opened" ? ofOpening : ofLaterTurns), [CONNECTION]: id, [STREAM_TURN]: turn });
+      try {
+        return this.when(handler, request as Request<C, K>);
+      } finally {
+        this.withMetadata(metadata);
+      }
+    });
+  }
 
   /** Makes the entity a new one. */
   protected abstract forget(): void;
@@ -133,13 +157,16 @@ export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C
       registered,
       id: this.id,
       save: () => this.save(),
+      runCloses: () => this.host.connections.runCloses(),
       call: (method, target, nowMs) => {
         const { metadata } = this.invocation;
         const passed = target.metadata.filter(({ name }) => !name.startsWith("stead-"));
         if (nowMs !== this.invocation.nowMs) this.at(nowMs);
         this.withMetadata(Object.fromEntries(passed.map(({ name, value }) => [name, value])));
         try {
-          return this.turn(registered, method, method.request.decode(target.payload));
+          const turn = this.turn(registered, method, method.request.decode(target.payload));
+          this.host.connections.checkLimits();
+          return turn;
         } finally {
           this.withMetadata(metadata);
         }
@@ -148,16 +175,26 @@ export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C
   }
 
   private save(): () => void {
-    const undos = [this.schedule.save(), this.saveState()];
+    const undos = [this.schedule.save(), this.saveState(), this.host.connections.save()];
     return () => undos.forEach((undo) => undo());
   }
 
+  /** Runs a command, and then the closes of the connections that it has ended. */
+  protected command(registered: Registered, method: Method, request: object): Turn {
+    const { connections } = this.host;
+    if (streamsBothWays(method) && !connections.current) throw new TypeError(`${method.handler} is a connection; open it with \`connect\``);
+    const turn = this.atomically(registered, method, request);
+    for (const owner of [connections, ...this.participants]) owner.runCloses();
+    return turn;
+  }
+
   /** Runs a command with its calls in `together`: all take effect, or none. */
-  protected atomically(registered: Registered, method: Method, request: object): Turn {
+  private atomically(registered: Registered, method: Method, request: object): Turn {
     this.schedule.dateGiven(this.invocation.nowMs);
     const undo = this.save();
     const turn = this.turn(registered, method, request);
     try {
+      this.host.connections.checkLimits();
       if (turn.happened.together?.length) runTogether({ registered, id: this.id }, turn.happened, this.participants);
       return turn;
     } catch (error) {
@@ -195,6 +232,7 @@ export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C
     this.expired = expiresAtMs !== undefined && expiresAtMs <= untilMs;
     if (this.expired) {
       this.schedule.end();
+      this.host.connections.endAll();
       this.forget();
     }
     return this.at(untilMs).withMetadata(metadata);
@@ -206,7 +244,9 @@ export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C
     this.served = registered;
     this.schedule.dateGiven(nowMs);
     if (handled) this.schedule.store(handled, nowMs);
-    if (handled?.stateChange.tag === "delete") this.forget();
+    if (handled?.stateChange.tag !== "delete") return;
+    this.host.connections.endAll();
+    this.forget();
   }
 
   /** As in a host, a constructor gets the same random numbers each time. Its clock differs. */
@@ -255,7 +295,7 @@ export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>>
    */
   when<K extends Handler<C>>(handler: K, request: Request<C, K> = {} as Request<C, K>): EventOutcome<C> {
     const [registered, method] = find(this.code, "event-sourced", handler);
-    const { happened, handled } = this.atomically(registered, method!, request as object);
+    const { happened, handled } = this.command(registered, method!, request as object);
     return new EventOutcome(this, happened, handled?.stateChange ?? NONE, handled?.events ?? [], registered.types);
   }
 
@@ -386,7 +426,7 @@ export class ValueScenario<C extends Class> extends TimedScenario<C, ValueOutcom
   /** Runs one command: `when("addItem", { productId: "kettle", quantity: 1 })`. */
   when<K extends Handler<C>>(handler: K, request: Request<C, K> = {} as Request<C, K>): ValueOutcome<C> {
     const [registered, method] = find(this.code, "value", handler);
-    const { happened, handled } = this.atomically(registered, method!, request as object);
+    const { happened, handled } = this.command(registered, method!, request as object);
     return new ValueOutcome(this, happened, handled?.stateChange ?? NONE, registered.types[0]!);
   }
 

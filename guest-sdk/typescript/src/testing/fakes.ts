@@ -13,6 +13,7 @@ import type { Init, Method } from "../protobuf/types.js";
 import { Code, Rejection } from "../rejection.js";
 import { type Claims, HOST, UserCall } from "../user-call.js";
 import { installInNode } from "./ambient.js";
+import { FakeConnections } from "./connections.js";
 import { FakeData } from "./data.js";
 import { installGlobals } from "./globals.js";
 import { privateFieldsInNode } from "./private-fields.js";
@@ -99,6 +100,9 @@ function isName(claim: unknown): boolean {
 export class FakeHost implements Host {
   readonly fakes = new Fakes();
   readonly data = new FakeData();
+  readonly connections = new FakeConnections();
+  /** The ticket of each is its index. */
+  readonly handOvers: { claims: Claims; call: Target }[] = [];
   headers: [string, string][] = [];
   trailers: [string, string][] = [];
   together: Target[] = [];
@@ -149,6 +153,11 @@ export class FakeHost implements Host {
     if (claims && "sub" in claims && !isName(claims["sub"])) {
       const fault = "in a call on behalf of a user, the claim sub is empty, or is not one text or number; leave it out for a visitor who has not signed in";
       return this.tasks.start(() => Promise.reject(new Rejection(Code.Internal, fault)));
+    }
+    if (claims && given.method === "HandOver") {
+      const { service, method, payload, metadata } = target;
+      const ticket = this.handOvers.push({ claims, call: { service, method, payload, metadata } }) - 1;
+      return this.tasks.start(() => utf8(String(ticket)));
     }
     const call = () => this.fakes.call(target, claims) ?? Promise.reject(new Rejection(Code.Unimplemented, `nothing answers ${name}`));
     return this.tasks.start(call, () => this.delays.get(name) ?? 0, this.fakes.entityOf(target));

@@ -1,7 +1,9 @@
 // HTTP handlers under test.
 
-import type { Effect, RejectionRecord } from "../contract.js";
+import { type Call, targetOf } from "../call.js";
+import type { Effect, RejectionRecord, Target } from "../contract.js";
 import type { Registered } from "../functions.js";
+import { TICKET } from "../platform/http/hand-over.js";
 import { functionsOf } from "../platform/http/handler.js";
 import type { App } from "../platform/http/respond.js";
 import { httpStatusOf } from "../platform/http/status.js";
@@ -10,6 +12,7 @@ import { joined } from "../platform/web/idl.js";
 import { NULL_BODY } from "../platform/web/statuses.js";
 import { fromCodes } from "../platform/web/utf8.js";
 import { Code, fromRecord } from "../rejection.js";
+import type { Claims } from "../user-call.js";
 import { StubbedScenario } from "./actions.js";
 
 const BODY_MAX_BYTES_DEFAULT = 16 * 1024 * 1024;
@@ -19,9 +22,21 @@ export function httpScenario(app: App | Registered): HttpScenario {
   return new HttpScenario(functionsOf(app)[0]!);
 }
 
+interface HandOver {
+  claims: Claims;
+  call: Target;
+}
+
+/** What `handedOver` is after `ctx.handOver(claims, call)`. */
+export function handOver<R extends object>(claims: Claims, call: Call<R>): HandOver {
+  return { claims, call: targetOf(call) };
+}
+
 export class HttpScenario extends StubbedScenario {
   /** The effects of the last request, also if it has crashed. Compare them with `[effect(call)]`. */
   effects: readonly Effect[] = [];
+  /** To what the last response has handed its client, if it has. Compare it with `handOver(claims, call)`. */
+  handedOver: HandOver | undefined;
   private clientAddress = "127.0.0.1";
 
   constructor(private readonly registered: Registered) {
@@ -43,6 +58,7 @@ export class HttpScenario extends StubbedScenario {
   async fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
     const request = new Request(typeof input === "string" ? new URL(input, "http://localhost") : input, init);
     const { method } = request;
+    this.handedOver = undefined;
     const url = new URL(request.url);
     const pieces: Uint8Array[] = [];
     for await (const piece of request.body ?? []) if (piece.length > 0) pieces.push(new Uint8Array(piece));
@@ -64,6 +80,8 @@ export class HttpScenario extends StubbedScenario {
     const { status, headers: lines } = sent[0]!;
     const wrong = lines.find(({ value }) => value.some(isControl));
     if (wrong) throw new TypeError(`the value of header ${wrong.name} has a line end or another control character; percent-encode it`);
+    const ticket = lines.find(({ name }) => name === TICKET);
+    this.handedOver = ticket && this.host.handOvers[Number(fromCodes(ticket.value))];
     const body = method === "HEAD" || NULL_BODY.includes(status) ? null : joined(sent.map((piece) => piece.body));
     return new Response(body, { status, headers: lines.map(({ name, value }): [string, string] => [name, fromCodes(value)]) });
   }

@@ -5,10 +5,11 @@ import { useDefaultsOfFunctions } from "./locale.js";
 import { warnOfSlips } from "./slips.js";
 
 export { type ActionScenario, actionScenario } from "./actions.js";
+export type { TestConnection } from "./connections.js";
 export type { Web, WebAnswer } from "./fakes.js";
 export { type Scenario, scenario, type ValueScenario, valueScenario } from "./entities.js";
 export { fixtures } from "./fixtures.js";
-export { type HttpScenario, httpScenario } from "./http.js";
+export { handOver, type HttpScenario, httpScenario } from "./http.js";
 export { type CallOptions, type Client, type HostOptions, startHost, type TestHost } from "./test-host.js";
 export { effect, effectSync, noTimer, timer } from "./expected.js";
 export { type ReplicatedScenario, replicatedScenario } from "./replicated.js";

@@ -28,6 +28,8 @@ interface Named {
 export interface Participant extends Named {
   /** Returns a function that undoes the later commands. */
   save(): () => void;
+  /** Tells the entity of the connections that its calls have ended. */
+  runCloses(): void;
   call(method: Method, target: Target, nowMs: number): Turn;
 }
 

@@ -1,6 +1,9 @@
+import type { Call } from "../../call.js";
 import { ActionContext } from "../../context.js";
 import type { Command } from "../../contract.js";
 import { host } from "../../host.js";
+import type { Claims } from "../../user-call.js";
+import { handOver } from "./hand-over.js";
 import { hideSecrets } from "./env.js";
 
 /** A property of each context itself, so that `{ ...env }` has it. */
@@ -45,6 +48,15 @@ export class HttpContext extends ActionContext {
 
   /** Does nothing, as in a Worker that has no origin server behind it. */
   passThroughOnException(): void {}
+
+  /**
+   * Hands the client to a connection or a live method, as a user whom this code has signed in. Return the response:
+   * `return ctx.handOver({ sub: "ada" }, Rooms.join({ room }))`. The host then serves the client, and the handler's instance is free.
+   * The claims and the method's rule work as in `callAs`. A claim `exp`, in seconds since 1970, ends the stream at that time.
+   */
+  handOver<R extends object>(claims: Claims, call: Call<R>): Promise<Response> {
+    return handOver(claims, call);
+  }
 
   /** A handler's headers belong to its Response. */
   override header(name: string): never {
