@@ -1,6 +1,7 @@
 //! Tests in a real browser.
 
 mod auction;
+mod chat;
 mod console;
 mod pages;
 mod tutorial;

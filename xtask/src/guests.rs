@@ -354,7 +354,7 @@ mod tests {
         for guest in [CART, "hot-items", "many-carts", "shopping-cart-ts", "shopping-cart-c"] {
             assert!(reads(guest, of_cart), "{guest}");
             assert!(reads(guest, "proto/stead/options.proto"), "{guest}");
-            assert!(!reads(guest, "examples/chat/proto/chat/chat.proto"), "{guest}");
+            assert!(!reads(guest, "tests/guests/chat/proto/chat/chat.proto"), "{guest}");
         }
         assert!(!reads("chat", of_cart));
     }

@@ -7,8 +7,8 @@ use stead_tests::files;
 
 use crate::browsers::run_script;
 
-const PAGES: [(&str, &str); 4] =
-    [("chat", "/chat"), ("votes", "/polls"), ("presence", "/rooms"), ("shared-document", "/notes")];
+const PAGES: [(&str, &str); 3] =
+    [("votes", "/polls"), ("presence", "/rooms"), ("shared-document", "/notes")];
 
 #[tokio::test]
 async fn two_people_use_each_page_at_two_of_three_nodes() {

@@ -47,14 +47,6 @@ async function submit(page, label, text, button) {
   await click(page, button);
 }
 
-async function chat() {
-  await open('/chat#tea');
-  await submit(ada, 'Message', 'Is the water hot?', 'Send');
-  await bothSee('Ada: Is the water hot?');
-  await submit(grace, 'Message', '<b>Boiling</b>.', 'Send');
-  await bothSee('Grace: <b>Boiling</b>.');
-}
-
 async function votes() {
   await open('/polls#lunch');
   await Promise.all(pages.map((page) => submit(page, 'Choice', 'soup', 'Vote')));
@@ -102,7 +94,6 @@ async function sharedDocument() {
   await bothSee('Here: Ada, Guest');
 }
 
-await chat();
 await votes();
 await presence();
 await sharedDocument();

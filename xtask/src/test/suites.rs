@@ -104,7 +104,7 @@ pub const SUITES: &[Suite] = &[
         name: "browsers",
         about: "the console, the pages of examples and the tutorial, in Chromium",
         tests: &["e2e::browsers::"],
-        needs: &[HOST_WITH_SDK, RUST_GUESTS, "chromium", "clients", "auction-ts"],
+        needs: &[HOST_WITH_SDK, RUST_GUESTS, "chromium", "clients", "auction-ts", "chat-ts"],
         ..CI
     },
     Suite {

@@ -4,19 +4,12 @@
 mod chat {
     stead_sdk::include_proto!("chat");
 }
-#[allow(dead_code)]
-mod google {
-    pub mod api {
-        stead_sdk::include_proto!("google.api");
-    }
-}
 
 use std::collections::VecDeque;
 
-use chat::{GetRoom, Message, Messages, Page, Say};
-use google::api::HttpBody;
+use chat::{GetRoom, Message, Messages, Say};
 use stead_sdk::durable_stream::Stream;
-use stead_sdk::{Action, Context, EventSourced, Events, Outcome, reject};
+use stead_sdk::{Context, EventSourced, Events, Outcome, reject};
 
 /// Older messages stay in the journal.
 const SHOWN_MAX: usize = 100;
@@ -72,23 +65,6 @@ impl EventSourced for Room {
     }
 }
 
-#[derive(Default)]
-pub struct Pages;
-
-impl Action for Pages {}
-
-impl Page for Pages {
-    fn open(&self, ctx: &mut Context<Self>, _: ()) -> Outcome<Self, HttpBody> {
-        let content_type = "text/html; charset=utf-8".to_owned();
-        let data = include_bytes!("page.html").to_vec();
-        ctx.reply(HttpBody { content_type, data, extensions: Vec::new() })
-    }
-}
-
 stead_sdk::export! {
     Room: chat::Room, journal = "chat-room";
-    action Pages: Page;
 }
-
-#[cfg(test)]
-mod tests;
