@@ -84,7 +84,13 @@ class Client:
         new = [NewTopic(self.prefix + it, partitions, config=settings or {}, **shape) for it in topic.split()]
         results(self.admin.create_topics(new, request_timeout=PATIENCE))
         self.sizes |= dict.fromkeys(topic.split(), partitions)
-        until(lambda: [self.ends(it) for it in topic.split()])
+
+        def are_served() -> list[list[int]]:
+            # librdkafka remembers for minutes that a topic had no leader, and only a listing asks the broker again.
+            self.admin.list_topics(timeout=10)
+            return [self.ends(name) for name in topic.split()]
+
+        until(are_served)
 
     def delete(self, topic: str) -> None:
         results(self.admin.delete_topics([self.prefix + topic]))
