@@ -124,7 +124,7 @@ where
     R: Message + 'static,
 {
     if ctx.metadata().get(STREAM_TURN).is_some() {
-        let text = "the build took this entity for an action; name its service in `export!` as the .proto does, in the crate that compiles the .proto";
+        let text = "the handler of a connection takes a ConnectionTurn, and stands in the crate that compiles its .proto";
         return Err(Rejection::new(Code::Unimplemented, text));
     }
     let responses = Responses::new(ctx.effects());

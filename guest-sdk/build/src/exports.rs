@@ -24,6 +24,8 @@ pub struct Exports {
     kinds: HashMap<String, Option<ExportedAs>>,
     /// Each trait that is implemented, with one of its functions.
     handlers: HashSet<(String, String)>,
+    /// The traits whose implementation names `ConnectionTurn`.
+    with_turns: HashSet<String>,
 }
 
 impl Exports {
@@ -47,6 +49,14 @@ impl Exports {
         self.kinds.get(service).copied().flatten()
     }
 
+    /// Whether its methods with two streams are connections. If no export tells, the handlers do.
+    pub fn has_connections(&self, service: &str) -> bool {
+        match self.kind(service) {
+            Some(kind) => kind == ExportedAs::OtherEntity,
+            None => self.with_turns.contains(service),
+        }
+    }
+
     pub fn has_handler(&self, service: &str, method: &str) -> bool {
         self.handlers.contains(&(service.to_owned(), method.to_owned()))
     }
@@ -61,6 +71,9 @@ impl Exports {
             if matches!(&head[..], [.., name, mark] if name == "export" && mark == "!") {
                 self.read_export(&words(group.stream()));
             } else if let Some(service) = word_before(&head, "for") {
+                if group.to_string().contains("ConnectionTurn") {
+                    self.with_turns.insert(service.clone());
+                }
                 let body = words(group.stream());
                 for pair in body.windows(2).filter(|pair| pair[0] == "fn") {
                     self.handlers.insert((service.clone(), pair[1].clone()));

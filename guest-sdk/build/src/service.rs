@@ -150,8 +150,8 @@ pub fn streamed_commands(pool: &DescriptorPool, exports: &Exports) -> HashSet<St
 pub fn connections(pool: &DescriptorPool, exports: &Exports) -> HashSet<String> {
     let mut names = HashSet::new();
     for method in streamed_responses(pool) {
-        let kind = exports.kind(&method.parent_service().name().to_upper_camel_case());
-        if method.is_client_streaming() && kind == Some(ExportedAs::OtherEntity) {
+        let service = method.parent_service().name().to_upper_camel_case();
+        if method.is_client_streaming() && exports.has_connections(&service) {
             names.insert(method.full_name().to_owned());
         }
     }
