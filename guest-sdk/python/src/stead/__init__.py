@@ -6,7 +6,8 @@ classes. `examples/python/shopping-cart` is a complete one. docs/languages/pytho
 
 from stead import _clients
 from stead.action import Action, Requests
-from stead.call import Call, Metadata
+from stead.call import Call, Metadata, StreamedCall
+from stead.connections import Connections, OpenConnection
 from stead.context import (
     ActionContext,
     AnyContext,
@@ -33,6 +34,7 @@ __all__ = [
     "AsyncActionContext",
     "Call",
     "Code",
+    "Connections",
     "Context",
     "DecodeError",
     "Deleted",
@@ -45,11 +47,13 @@ __all__ = [
     "HttpStream",
     "Message",
     "Metadata",
+    "OpenConnection",
     "Progress",
     "Rejected",
     "Replicated",
     "ReplicatedContext",
     "Requests",
+    "StreamedCall",
     "Value",
     "ValueContext",
     "View",

@@ -141,6 +141,15 @@ class Tally(_Value):
 
 
 @dataclass(slots=True, eq=False, repr=False)
+class HeldConnection(_Value):
+    """A connection of the running entity, as the host holds it."""
+
+    id: str
+    method: str
+    attachment: bytes
+
+
+@dataclass(slots=True, eq=False, repr=False)
 class Effect(_Value):
     call: Target
     synchronous: bool

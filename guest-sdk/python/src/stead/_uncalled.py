@@ -11,9 +11,13 @@ _OF_WORKFLOWS = {
 }
 
 
+def is_connection(kind: str, rpc: Rpc) -> bool:
+    return rpc.streamed_in and rpc.streamed_out and kind in ("event-sourced", "value")
+
+
 def is_live(kind: str, service: type[Service], rpc: Rpc) -> bool:
     """Whether the host answers it by a unary method. A replicated entity without such a one has a streamed command."""
-    if not rpc.streamed_out or kind == "action":
+    if not rpc.streamed_out or kind == "action" or is_connection(kind, rpc):
         return False
     if kind != "replicated":
         return True

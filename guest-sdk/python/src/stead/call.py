@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Generic, TypeVar, cast
+from typing import Generic, NoReturn, TypeVar, cast
 
 from stead._contract import Entry, Target
 from stead.message import Message, decode, encode, field
@@ -20,8 +20,11 @@ Claims = Mapping[str, object]
 
 #: The service of the host's own methods.
 HOST = "stead.Host"
-#: The host's own method that takes a `UserCall`.
+#: The host's own methods that take a `UserCall`.
 CALL_AS = HOST, "CallAs"
+HAND_OVER = HOST, "HandOver"
+#: The header by which a response names its hand-over to the host.
+TICKET = "stead-hand-over"
 TIMEOUT_MS = "stead-timeout-ms"
 IDEMPOTENCY_KEY = "stead-idempotency-key"
 RESULT_TO = "stead-result-to"
@@ -29,7 +32,9 @@ CLAIM = "stead-claim-"
 PLANNED_MS = "stead-planned-ms"
 SETTING = "stead-setting-"
 TIMER = "stead-timer"
-#: Metadata from the host: which turn of a streamed command this is.
+#: Metadata from the host: the id of the connection whose turn this is.
+CONNECTION = "stead-connection"
+#: Metadata from the host: which turn of a connection or a streamed command this is.
 STREAM_TURN = "stead-stream-turn"
 
 
@@ -83,15 +88,16 @@ class Call(Generic[R]):
         payload = b"" if self.request is None else encode(self.request)
         return Target(self.service, self.method, payload, [Entry(name, value) for name, value in self.metadata])
 
-    def _target_as(self, claims: Claims) -> Target:
+    def _target_as(self, claims: Claims, outer: tuple[str, str] = CALL_AS) -> Target:
         # At the top, it would take memory in every interpreter.
         import json
 
         if not isinstance(claims, Mapping):
-            raise TypeError(f'call_as takes claims such as {{"sub": "ada"}}, not a {type(claims).__name__}')
+            name = "call_as" if outer == CALL_AS else "hand_over"
+            raise TypeError(f'{name} takes claims such as {{"sub": "ada"}}, not a {type(claims).__name__}')
         target, text = self._target(), json.dumps(dict(claims), allow_nan=False)
         call = UserCall(service=self.service, method=self.method, payload=target.payload, claims=text)
-        return Target(*CALL_AS, encode(call), target.metadata)
+        return Target(*outer, encode(call), target.metadata)
 
     def _answer(self, reply: bytes) -> R:
         if self.reply is None:
@@ -106,6 +112,25 @@ class Call(Generic[R]):
     def __repr__(self) -> str:
         shown = f"{self.service}/{self.method}({'' if self.request is None else repr(self.request)})"
         return f"{shown} with {dict(self.metadata)}" if self.metadata else shown
+
+
+@dataclass(slots=True)
+class StreamedCall(Generic[R]):
+    """The first request of a method that streams `R`, for `ctx.hand_over`. The generated clients make them:
+    `RoomsClient.join(Input(..))`."""
+
+    _call: Call[R]
+
+    def _target(self, *_: object) -> NoReturn:
+        raise TypeError(f"{self._call.service}/{self._call.method} streams, so only ctx.hand_over takes its call")
+
+    _target_as = _target
+
+
+def first_request(function: str, call: StreamedCall[R]) -> Call[R]:
+    if not isinstance(call, StreamedCall):
+        raise TypeError(f"ctx.{function} is for a method with a streamed response, but got {call!r}")
+    return call._call
 
 
 class Metadata:

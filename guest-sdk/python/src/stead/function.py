@@ -8,8 +8,9 @@ from typing import Any, ClassVar, TypeVar
 
 from stead._contract import EMPTY, NO_ANSWER, Answer, Encoded, EntityType, Entry, Forwarded, Reply
 from stead._handlers import HandlerError, async_method, missing_method, similar_name, warn_of
-from stead._uncalled import is_live, why_uncalled
-from stead.context import Forward, Later
+from stead._uncalled import is_connection, is_live, why_uncalled
+from stead.call import STREAM_TURN
+from stead.context import EntityContext, Forward, Later
 from stead.lifetime import ONLY_FOR
 from stead.message import DecodeError, Message, decode, encode
 from stead.rejection import Code, Rejected
@@ -110,12 +111,15 @@ def is_async(handler: Any) -> bool:
 
 
 def _takes_context_and_request(handler: Any) -> bool:
+    return _takes(handler, 3)
+
+
+def _takes(handler: Any, arguments: int) -> bool:
     code = getattr(handler, "__code__", None)
     if code is None or code.co_flags & VARARGS:
         return True
-    return bool(
-        code.co_argcount - len(handler.__defaults__ or ()) <= 3 + hasattr(handler, "__self__") <= code.co_argcount
-    )
+    given = arguments + hasattr(handler, "__self__")
+    return bool(code.co_argcount - len(handler.__defaults__ or ()) <= given <= code.co_argcount)
 
 
 #: The functions of this module, by their services.
@@ -158,17 +162,12 @@ def declare(
     for rpc in service.__rpcs__.values() if handlers else ():
         if is_live(function._kind, service, rpc):
             continue
-        handler = getattr(function, rpc.attribute)
-        if handler is vars(service)[rpc.attribute]:
-            is_command = rpc.streamed_out and function._kind == "replicated"
-            role = "the (stead.streamed_command) " if is_command else ""
-            raise missing_method(function, rpc.attribute, f"{role}{service.__service__}/{rpc.name}")
-        if is_async(handler) and function._kind != "action":
-            instead = "call an action with ctx.effect or ctx.forward"
-            raise async_method(function, rpc.attribute, f"only actions can wait: {instead}")
-        if not _takes_context_and_request(handler):
-            text = f"{name}.{rpc.attribute} needs these parameters: def {rpc.attribute}(self, ctx, request)"
-            raise HandlerError(text, handler)
+        if is_connection(function._kind, rpc):
+            function._methods[rpc.name] = Method(service.__service__, rpc, _turns_of(function, rpc), True)
+            continue
+        is_command = rpc.streamed_out and function._kind == "replicated"
+        role = "the (stead.streamed_command) " if is_command else ""
+        handler = _handler(function, rpc.attribute, f"{role}{service.__service__}/{rpc.name}", "request")
         function._methods[rpc.name] = Method(service.__service__, rpc, handler, function._kind == "action")
     given = [Entry(key, str(value)) for key, value in settings.items() if value is not None]
     function._declared = EntityType(
@@ -181,6 +180,47 @@ def declare(
         given,
     )
     FUNCTIONS[service.__service__] = function
+
+
+def _handler(function: type[Function], attribute: str, needed_by: str, *more: str) -> Callable[..., Any]:
+    """`more` are its parameters after the context."""
+    handler: Callable[..., Any] | None = getattr(function, attribute, None)
+    if handler is None or handler is vars(function._service).get(attribute):
+        raise missing_method(function, attribute, needed_by)
+    if is_async(handler) and function._kind != "action":
+        raise async_method(function, attribute, "only actions can wait: call an action with ctx.effect or ctx.forward")
+    parameters = ["self", "ctx", *more]
+    if not _takes(handler, len(parameters)):
+        text = f"{function.__qualname__}.{attribute} needs these parameters: def {attribute}({', '.join(parameters)})"
+        raise HandlerError(text, handler)
+    return handler
+
+
+def _turns_of(function: type[Function], rpc: Rpc) -> Callable[..., Any]:
+    """One handler for the three of a connection. All are required, so that a misspelt name cannot skip a check."""
+    needed_by = f"the connection {rpc.service}/{rpc.name}"
+    stem = rpc.attribute.rstrip("_")
+    for other in function._service.__rpcs__.values():
+        if other.attribute in (f"{stem}_opened", f"{stem}_closed"):
+            raise HandlerError(f"{needed_by} needs the name {other.attribute}; rename the rpc {other.name}", function)
+    opened = _handler(function, f"{stem}_opened", needed_by, "request")
+    received = _handler(function, rpc.attribute, needed_by, "message")
+    closed = _handler(function, f"{stem}_closed", needed_by)
+
+    def turn(entity: Function, ctx: EntityContext, request: Message) -> Any:
+        match ctx.metadata.get(STREAM_TURN):
+            case "opened":
+                reply = opened(entity, ctx, request)
+            case "message":
+                reply = received(entity, ctx, request)
+            case "closed":
+                reply = closed(entity, ctx)
+            case _:
+                raise TypeError(f"{rpc.name} is a connection; in a test, open it with scenario.connect")
+        return NO_ANSWER if reply is None else reply
+
+    turn.__qualname__ = f"a handler of {needed_by}"
+    return turn
 
 
 def _warn_of_uncalled_handlers(function: type[Function], service: type[Service]) -> None:

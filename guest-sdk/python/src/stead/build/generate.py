@@ -79,6 +79,7 @@ IMPORTS = {
     "_abc": "import collections.abc as _abc",
     "_typing": "import typing as _typing",
     "_Call": "from stead import Call as _Call",
+    "_StreamedCall": "from stead import StreamedCall as _StreamedCall",
     "_Requests": "from stead import Requests as _Requests",
     "_Enum": "from stead.message import Enum as _Enum",
     "_Message": "from stead.message import Message as _Message",
@@ -349,7 +350,9 @@ class Source:
         options = [f'"{method.name}"', _global(request), _global(reply)]
         if method.client_streaming:
             options.append("streamed_in=True")
-            request = f"_Requests[{request}]"
+            # An entity serves it as a connection, whose handler takes one message.
+            may_be_connection = method.server_streaming and self.generator.key_paths(method.input_type)
+            request = "_typing.Any" if may_be_connection else f"_Requests[{request}]"
         # Each turn of a streamed command is handled as a unary call is.
         if method.server_streaming and not (method.options and method.options.streamed_command):
             options.append("streamed_out=True")
@@ -374,15 +377,17 @@ class Source:
         full_name = self._full(service)
         body = [f'"""Makes calls of `{full_name}`, for effects, forwards, steps, timers and actions."""']
         for method in service.method:
-            if method.client_streaming or method.server_streaming:
+            if method.client_streaming and not method.server_streaming:
                 continue
             request, reply = self._type(method.input_type), self._type(method.output_type)
             parameter, given = ("", "None") if request == "None" else (f"request: {request}", "request")
+            kind = "_StreamedCall" if method.server_streaming else "_Call"
+            call = f'_Call("{full_name}", "{method.name}", {given}, {_global(reply)})'
             body += [
                 "",
                 f"@{_builtin('staticmethod', {*self.top_level, *(attribute(it.name) for it in service.method)})}",
-                f"def {attribute(method.name)}({parameter}) -> _Call[{reply}]:",
-                f'    return _Call("{full_name}", "{method.name}", {given}, {_global(reply)})',
+                f"def {attribute(method.name)}({parameter}) -> {kind}[{reply}]:",
+                f"    return {kind}({call})" if method.server_streaming else f"    return {call}",
             ]
         name = f"{service.name}Client"
         return [f"class {name}{'_' if name in self.top_level else ''}:", *_indented(body)]

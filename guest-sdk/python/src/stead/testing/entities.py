@@ -9,12 +9,15 @@ from typing import Any, Generic, Self, TypeVar
 from stead._ambient import Ambient, seed_of
 from stead._contract import NO_ANSWER, UNCHANGED, Answer, Command, Deleted, Encoded, Entry, Outcome, Target
 from stead._picture import fields
-from stead.call import PLANNED_MS, SETTING, TIMER, Duration, whole_ms
+from stead._uncalled import is_connection
+from stead.call import CLAIM, CONNECTION, PLANNED_MS, SETTING, STREAM_TURN, TIMER, Claims, Duration, Metadata, whole_ms
 from stead.entity import EventSourced, EventSourcedInstance, snapshots_of
 from stead.function import Method, encoded
 from stead.message import Message, encode
 from stead.rejection import Rejected
 from stead.testing.calendar import called_by
+from stead.testing.clients import ConnectedClient
+from stead.testing.connections import FakeConnections
 from stead.testing.determinism import ONLY_APPLY, elsewhere, must_agree, other_times
 from stead.testing.host import FakeHost
 from stead.testing.schedule import Schedule
@@ -128,12 +131,53 @@ class TimedScenario(Scenario):
         self._participants += scenarios
         return self
 
+    def connect(self, handler: Callable[..., Any], opening: Message, claims: Claims | None = None) -> ConnectedClient:
+        """Opens a connection: `ada = room.connect(Room.join, Input(room="lobby"), {"sub": "ada"})`."""
+        method = method_of(self._function, handler)
+        if not is_connection(self._function._kind, method.rpc):
+            raise TypeError(f"{method.rpc.name} is no connection; run it with `when`")
+        return ConnectedClient(self, method, opening, claims)
+
+    def _connection_turn(self, connection_id: str, turn: str, request: Message | None) -> Then[Self, Any]:
+        client = self._schedule.clients[connection_id]
+        metadata = self._metadata
+        self._metadata = [Entry(CONNECTION, connection_id), Entry(STREAM_TURN, turn), *client.claims]
+        if turn == "opened":
+            self._metadata += [entry for entry in metadata if not entry.name.startswith(CLAIM)]
+        elif turn == "closed":
+            client.phase = "ended"
+        try:
+            return self._atomically(self._function._methods[client.method], request)
+        finally:
+            self._metadata = metadata
+
+    def _run_closes(self) -> None:
+        """Runs the closing turns of the connections that the entity or a participant has ended."""
+        for scenario in (self, *self._participants):
+            while closing := [key for key, client in scenario._schedule.clients.items() if client.phase == "closing"]:
+                scenario._connection_turn(closing[0], "closed", None)
+
+    def _when(self, handler: Callable[..., Any], request: Any) -> Then[Self, Any]:
+        outcome = self._atomically(method_of(self._function, handler), request)
+        self._run_closes()
+        return outcome
+
+    def _run(
+        self, host: FakeHost, handle: Callable[[Command], Outcome], method: Method, request: Any
+    ) -> tuple[Answer | Rejected, Outcome]:
+        host.connections = FakeConnections(self._schedule.clients, Metadata(self._metadata).get(CONNECTION))
+        result, outcome = super()._run(host, handle, method, request)
+        if not isinstance(result, Rejected):
+            host.connections.finish(result)
+            self._schedule.clients = host.connections.clients
+        return result, outcome
+
     def _atomically(self, method: Method, request: Any) -> Then[Self, Any]:
         """Runs a command with its calls in `together`: all take effect, or none."""
         self._schedule.date_given(self._now_ms)
         undo = self._save()
-        turn = self._turn(method, request)
         try:
+            turn = self._turn(method, request)
             if turn._together:
                 run_together(self, turn, self._participants)
         except Exception as error:
@@ -191,7 +235,7 @@ class EntityScenario(TimedScenario, Generic[E]):
 
     def when(self, handler: Callable[[E, Any, C], R], request: C) -> Then[Self, R]:
         """Runs one command: `when(Cart.add_item, api.AddLineItem(..))`."""
-        return self._atomically(method_of(self._function, handler), request)
+        return self._when(handler, request)
 
     def _save(self) -> Callable[[], None]:
         schedule, journal = self._schedule.copy(), list(self._journal)

@@ -1,4 +1,4 @@
-"""The timers and the expiry of an entity under test."""
+"""The timers, the connections and the expiry of an entity under test."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from copy import copy
 from stead._contract import Deleted, EntityType, Outcome, Timer, TimerChange, Updated
 from stead.lifetime import ERASE, EXPIRE_AFTER
 from stead.testing.calendar import continues, due_ms_of, has_calendar, next_ms_of
+from stead.testing.connections import FakeClient
 
 
 def expire_after_ms(declared: EntityType) -> int | None:
@@ -23,16 +24,20 @@ class Schedule:
     def __init__(self, declared: EntityType) -> None:
         self._timers: dict[str, tuple[int, Timer]] = {}
         self._declared = declared
+        self.clients: dict[str, FakeClient] = {}
         self.end()
 
     def copy(self) -> Schedule:
         other = copy(self)
         other._timers = dict(self._timers)
+        other.clients = {key: copy(client) for key, client in self.clients.items()}
         return other
 
     def end(self) -> None:
         """The entity no longer exists."""
         self._timers.clear()
+        for client in self.clients.values():
+            client.lose_entity()
         self._idle_ms = expire_after_ms(self._declared)
         self._written_ms: int | None = None
         #: Whether the test has given it a past, and may still set the clock.

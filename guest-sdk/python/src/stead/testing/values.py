@@ -11,7 +11,7 @@ from stead.message import Message
 from stead.testing.determinism import must_agree
 from stead.testing.entities import TimedScenario
 from stead.testing.host import FakeHost
-from stead.testing.then import Then, method_of
+from stead.testing.then import Then
 from stead.value import Value, ValueInstance
 
 C = TypeVar("C")
@@ -35,7 +35,7 @@ class ValueScenario(TimedScenario, Generic[V]):
 
     def when(self, handler: Callable[[V, Any, C], R], request: C) -> Then[Self, R]:
         """Runs one command: `when(Cart.add_item, api.AddLineItem(..))`."""
-        return self._atomically(method_of(self._function, handler), request)
+        return self._when(handler, request)
 
     def _save(self) -> Callable[[], None]:
         schedule, stored = self._schedule.copy(), self._live.stored
