@@ -2,6 +2,7 @@ fn main() -> Result<(), stead_build::Error> {
     let files = [
         "tickets/booking.proto",
         "tickets/follower.proto",
+        "tickets/foyer.proto",
         "tickets/listing.proto",
         "tickets/office.proto",
         "tickets/reminder.proto",

@@ -6,6 +6,7 @@ mod api {
 }
 mod booking;
 mod follower;
+mod foyer;
 mod listing;
 mod office;
 mod reminder;
@@ -35,6 +36,7 @@ stead_sdk::export! {
     value Closings: Tills, journal = "till";
     value Profile: Users, journal = "user";
     value Owner: Names, journal = "name";
+    value api::Remark: api::Foyers, journal = "foyer";
     workflow Follower: Followers, journal = "follower";
     action Mailer: Mail;
     action Rewarder: Rewards;

@@ -1,6 +1,6 @@
 //! An HTTP handler.
 
-use crate::api::{ShowId, ShowsClient, WalletId, WalletsClient};
+use crate::api::{FoyersClient, Remark, ShowId, ShowsClient, WalletId, WalletsClient};
 
 use stead_sdk::web::{Handler, Request, Responded, Response, ResponseBody};
 use stead_sdk::{Action, Context, reject};
@@ -27,6 +27,10 @@ impl Handler for Site {
                 }
                 Ok(())
             }))),
+            ("GET", "/site/foyer") => {
+                let opening = Remark { show: "hamlet".into(), ..Remark::default() };
+                ctx.hand_over("guest", FoyersClient::JOIN, opening)
+            }
             _ => Ok(Response::builder().status(404).body("There is no such page.".into())?),
         }
     }

@@ -1,11 +1,14 @@
 //! The example from which the manual takes its samples does the same in every language.
 
+use futures_util::SinkExt;
 use http::Method;
 use serde_json::{Value, json};
 use stead_tests::eventually::becomes;
 use stead_tests::{Answer, Host, files};
+use tokio_tungstenite::tungstenite::Message;
 
 use crate::node::outgoing::servers::Server;
+use crate::node::sockets::{self, Socket};
 
 async fn call(host: &Host, method: &str, request: Value) -> Answer {
     host.services.post(&format!("/tickets.{method}"), &request).await
@@ -126,6 +129,23 @@ async fn refuses_strangers(host: &Host) {
     assert_eq!(close.refused(403, "permission_denied"), "not your wallet");
 }
 
+async fn talks_in_the_foyer(host: &Host) {
+    let say = async |socket: &mut Socket, remark: Value| {
+        socket.send(Message::text(remark.to_string())).await.expect("sends");
+    };
+    let hear = async |socket: &mut Socket| line(Some(sockets::next(socket).await.to_string()));
+    let mut first = sockets::open(host, "/tickets.Foyers/Join", &[]).await.expect("opens");
+    say(&mut first, json!({"show": "hamlet"})).await;
+    assert_eq!(hear(&mut first).await["text"], "1 here");
+    let mut guest = sockets::open(host, "/site/foyer", &[]).await.expect("is handed over");
+    assert_eq!(hear(&mut guest).await["text"], "2 here");
+    say(&mut guest, json!({"text": "hello"})).await;
+    assert_eq!(hear(&mut first).await, json!({"show": "hamlet", "text": "hello"}));
+    say(&mut guest, json!({"text": "bye"})).await;
+    assert_eq!(sockets::closed(&mut guest).await.0, 1000);
+    assert_eq!(hear(&mut first).await["text"], "guest has left");
+}
+
 #[tokio::test]
 async fn the_samples_of_the_manual_work_in_every_language() {
     for guest in ["manual", "manual-ts", "manual-py"] {
@@ -143,5 +163,9 @@ async fn the_samples_of_the_manual_work_in_every_language() {
         takes_reviews(&host).await;
         changes_entities_together(&host).await;
         refuses_strangers(&host).await;
+        // The manual takes TypeScript's connections from the example `chat`.
+        if guest != "manual-ts" {
+            talks_in_the_foyer(&host).await;
+        }
     }
 }

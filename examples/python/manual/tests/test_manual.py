@@ -2,8 +2,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from manual import Booking, Clerk, Follower, Mailer, Reminder, Review, Rewarder, Show, Table, Till, User, Wallet
+from manual.foyer import Foyer, door
 from manual.proto.tickets.booking import BookingsClient, Order
 from manual.proto.tickets.follower import FollowerId, FollowersClient, News
+from manual.proto.tickets.foyer import FoyersClient, Remark
 from manual.proto.tickets.listing import Listing
 from manual.proto.tickets.office import Letter, MailClient
 from manual.proto.tickets.reminder import Later, ReminderId, RemindersClient
@@ -14,7 +16,7 @@ from manual.proto.tickets.till import Closings, Opening, TillId, TillsClient
 from manual.proto.tickets.user import NameOfUser, NamesClient, NewName
 from manual.proto.tickets.wallet import Gift, Points, WalletId, WalletsClient
 from stead import Code, HttpResponse
-from stead.testing import effect, fixtures, fold_view, no_timer, scenario, timer
+from stead.testing import effect, fixtures, fold_view, http_scenario, no_timer, scenario, timer
 
 
 def test_a_show_sells_no_more_seats_than_it_has():
@@ -129,3 +131,18 @@ def test_a_new_name_frees_the_old_one():
     renamed = scenario(User, "ada").given(Profile(name="old")).when(User.rename, NewName(user="ada", name="new"))
     new, old = (NameOfUser(name=name, user="ada") for name in ("new", "old"))
     renamed.then_together(NamesClient.claim(new), NamesClient.free(old))
+
+
+def test_a_foyer_tells_who_has_left() -> None:
+    foyer = scenario(Foyer, "hamlet")
+    ada = foyer.connect(Foyer.join, Remark(show="hamlet"), {"sub": "ada"})
+    bob = foyer.connect(Foyer.join, Remark(show="hamlet"))
+    ada.send(Remark(text="bye")).then_unchanged()
+    assert [remark.text for remark in bob.take()] == ["2 here", "ada has left"]
+
+
+def test_the_door_hands_a_guest_to_the_foyer() -> None:
+    web = http_scenario(door)
+    response = web.fetch("/site/foyer")
+    assert web.handed_over(response, {"sub": "guest"}, FoyersClient.join(Remark(show="hamlet")))
+    assert not web.handed_over(response, {"sub": "ada"}, FoyersClient.join(Remark(show="hamlet")))

@@ -2,6 +2,7 @@
 
 from .booking import Booking
 from .follower import Follower
+from .foyer import Foyer
 from .listing import Rewarder, Table
 from .office import Clerk, Mailer
 from .reminder import Reminder
@@ -15,6 +16,7 @@ __all__ = [
     "Booking",
     "Clerk",
     "Follower",
+    "Foyer",
     "Mailer",
     "Name",
     "Reminder",
