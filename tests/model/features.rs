@@ -7,6 +7,7 @@ mod bulk;
 mod callers;
 mod calls;
 mod commands;
+mod connections;
 mod consumers;
 mod copies;
 pub mod deploys;
@@ -51,6 +52,7 @@ pub const FEATURES: &[Feature] = &[
     callers::FEATURE,
     targets::FEATURE,
     members::FEATURE,
+    connections::FEATURE,
     copies::FEATURE,
     account::FEATURE,
 ];

@@ -15,6 +15,11 @@ const STRANDS: usize = 8;
 const STEPS_OF_STRAND: usize = 12;
 /// A single node needs the real clock for jumps, so only the seeds that are multiples of this keep them.
 const JUMPS_EVERY: u64 = 10;
+/// Visitors talk right before each of these operations.
+const UPHEAVALS: &str =
+    "kill kill-during restart outage join leave canary rollback backup copy-store";
+/// Before one in so many other steps, something happens in a room.
+const ROOMS_EVERY: u64 = 10;
 const SETTINGS: [(&str, &str); 3] = [
     ("STEAD_TEST_SMALL_LIMITS", "1 1 0"),
     ("STEAD_PURGE_AFTER", "0s 2s 1h"),
@@ -43,6 +48,7 @@ pub fn generate(store: StoreKind, seed: u64) -> History {
     if store == StoreKind::Sqlite && !seed.is_multiple_of(JUMPS_EVERY) {
         history.steps.retain(|step| !["jump", "mend-clocks"].contains(&step.operation.as_str()));
     }
+    weave_rooms(rng, &mut history.steps);
     history.steps.iter_mut().zip(1..).for_each(|(step, number)| step.number = number);
     history
 }
@@ -90,8 +96,10 @@ fn by_weight(rng: &mut Rng, all: impl Iterator<Item = &'static Operation>) -> &'
 }
 
 fn add_part(rng: &mut Rng, steps: &mut Vec<Step>) {
-    let chosen: Vec<_> =
-        operations().map(|it| (it, it.name == "write" || rng.below(5) < 2)).collect();
+    let chosen: Vec<_> = operations()
+        .filter(|operation| operation.weight > 0)
+        .map(|it| (it, it.name == "write" || rng.below(5) < 2))
+        .collect();
     let journals = [choose(rng, KINDS).journal, choose(rng, KINDS).journal];
     let mut focus = Focus { journal: journals[0], id: "a", suffix: String::new() };
     let mut next = operation("write").expect("an operation");
@@ -132,6 +140,24 @@ fn weave_strand(rng: &mut Rng, strand: usize, steps: &mut Vec<Step>) {
             focus.id = choose(rng, [focus.id, "a"]);
             by_weight(rng, chosen.iter().copied())
         });
+    }
+}
+
+/// A connection ends with its node, so rooms are filled again throughout the history.
+fn weave_rooms(rng: &mut Rng, steps: &mut Vec<Step>) {
+    let mut focus = Focus { journal: "", id: "", suffix: String::new() };
+    for next in std::mem::take(steps) {
+        let name = if UPHEAVALS.split(' ').any(|name| name == next.operation) {
+            Some("chat")
+        } else if rng.below(ROOMS_EVERY) == 0 {
+            Some(word(rng, "chat chat chat hang-up hang-up announce announce delete-room"))
+        } else {
+            None
+        };
+        if let Some(name) = name {
+            steps.push(step(rng, operation(name).expect("an operation"), &mut focus));
+        }
+        steps.push(next);
     }
 }
 

@@ -13,5 +13,6 @@ mod operation;
 mod run;
 mod test_clock;
 mod tokens;
+mod visitor;
 mod witness;
 mod world;

@@ -92,6 +92,12 @@ impl Drop for Node {
     }
 }
 
+/// The end of a process.
+pub struct Stop {
+    pub pid: u32,
+    pub is_kill: bool,
+}
+
 pub struct Nodes {
     /// The oldest comes first.
     pub all: Vec<Node>,
@@ -103,6 +109,7 @@ pub struct Nodes {
     pub runtime: Runtime,
     /// The metrics that each process has shown last, by its id.
     pub metrics: BTreeMap<u32, String>,
+    pub stops: Vec<Stop>,
     pub has_test_clock: bool,
     test_clock: Option<TestClock>,
     settings: Vec<(String, String)>,
@@ -136,6 +143,7 @@ impl Nodes {
             all: Vec::new(),
             metrics: BTreeMap::new(),
             has_test_clock: postgres.is_none() && !has_jumps && !is_real,
+            stops: Vec::new(),
             test_clock: None,
             has_jumps: has_jumps && postgres.is_none(),
             postgres,
@@ -262,6 +270,9 @@ impl Nodes {
     pub fn stop(&mut self, node: usize, how: &str) {
         let node = &mut self.all[node];
         assert!(node.host.as_mut().is_some_and(Host::running), "a node has ended by itself");
+        self.stops.extend(
+            node.host.as_ref().map(|host| Stop { pid: host.pid(), is_kill: how != "term" }),
+        );
         match node.host.take_if(|_| how == "term") {
             Some(host) => drop(self.finish(host.terminate(PATIENCE))),
             None => node.kill(),

@@ -11,7 +11,8 @@ pub enum Argument {
 
 pub struct Operation {
     pub name: &'static str,
-    /// How often it is chosen, relative to the others. Give 1 to a costly one with an entity.
+    /// How often it is chosen, relative to the others. Give 1 to a costly one with an entity, and 0 to one that the
+    /// generator places itself.
     pub weight: u64,
     pub arguments: &'static [Argument],
     /// Operations that are likelier right after this one.

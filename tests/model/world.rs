@@ -11,6 +11,7 @@ use stead_tests::releases::stores::StoreKind;
 use crate::clock::{Moment, milliseconds};
 use crate::expected::{Call, Duty, Expected, Receipt, brief, kind_and_id};
 use crate::nodes::{Nodes, Request, Response, items, number, words};
+use crate::visitor::Visitor;
 use crate::witness::{Received, Witness};
 
 pub const STATES: &str = "a state is the fold of its life";
@@ -60,6 +61,7 @@ pub struct World {
     pub skipped_events: u64,
     pub sink_at_pause: BTreeSet<String>,
     pub feed: FeedReader,
+    pub visitors: Vec<Visitor>,
     /// The entity of each erased mark.
     pub erased: BTreeMap<String, String>,
     /// How often the schedule had run after the last step.
@@ -98,6 +100,7 @@ impl World {
             backup: None,
             feed: FeedReader::default(),
             erased: BTreeMap::new(),
+            visitors: Vec::new(),
             ticks: 0,
             patience,
             step: 0,

@@ -59,6 +59,7 @@ fn backup(world: &mut World, _: &[&str]) {
 
 fn restore(world: &mut World, _: &[&str]) {
     let Some(Backup { file, expected, erased }) = world.backup.take() else { return };
+    super::connections::forget_visitors(world);
     let lost = std::mem::replace(&mut world.expected, expected);
     if world.nodes.postgres.is_some() {
         restore_cluster(&mut world.nodes, &file);

@@ -4,6 +4,7 @@ mod crowd;
 mod entities;
 mod members;
 mod readers;
+mod rooms;
 mod sagas;
 mod talks;
 mod variant;
@@ -50,6 +51,8 @@ impl stead_sdk::__private::Module for Module {
             EntityType::event_sourced(api::Desks::<Page>(), "desk"),
             EntityType::event_sourced(api::Members::<members::Member>(), "member"),
             EntityType::event_sourced(Sinks::<Page>(), "sink").share(8),
+            EntityType::event_sourced(api::Halls::<rooms::Hall>(), "hall").share(8),
+            EntityType::value(api::Booths::<api::Transcript>(), "booth"),
             EntityType::action(Target::<Reporter>()),
             EntityType::action(api::Paced::<Reporter>()),
             HandlerType::new::<Reporter>("everything.Web", "/outlast").into(),
