@@ -23,14 +23,14 @@ import type { Workflow, WorkflowHandlers } from "./workflow/ctx.js";
 import { WorkflowEntity, workflowMethods } from "./workflow/instance.js";
 
 /**
- * The functions that a class has to have for a service. `C` is the context that they get. The host answers methods whose
- * answers stream by the others.
+ * The functions that a class has to have for a service. `C` is the context that they get. A live method has none, and a
+ * connection has three.
  */
 export type Handlers<S extends Service, C> = {
   [K in keyof S as S[K] extends Method ? (S[K] extends { readonly streamsResponse: true } ? never : K) : never]: S[K] extends Method<infer I, infer O>
     ? (context: C, command: I) => Reply<O> | (C extends ReplicatedContext ? Nothing : never)
     : never;
-};
+} & ConnectionHandlers<S, C>;
 
 /**
  * The functions that the class of an action has to have. A streamed request is an AsyncIterable; a method that streams its
@@ -125,8 +125,7 @@ export function eventSourced<
   P extends MessageType<any>,
   const O extends readonly Older[] = readonly [],
 >(
-  entity: new () => EventSourcedClass<S, Context<Events<E[number]>>, EventSourced<Events<E[number]>, Init<MessageOf<P>>>> &
-    NoInfer<ConnectionHandlers<S, Context<Events<E[number]>>>>,
+  entity: new () => EventSourcedClass<S, Context<Events<E[number]>>, EventSourced<Events<E[number]>, Init<MessageOf<P>>>>,
   options: EntitySettings & Expiry & Trimming & {
     service: S;
     /** The types of all events that were ever stored, except those in `older`. */
@@ -160,7 +159,7 @@ export function eventSourced<
  *     value(Profile, { service: Profiles, journal: "profile", state: Stored, history: 10 })
  */
 export function value<S extends Service, P extends MessageType<any>>(
-  entity: new () => Handlers<S, ValueContext<MessageOf<P>>> & NoInfer<ConnectionHandlers<S, ValueContext<MessageOf<P>>>>,
+  entity: new () => Handlers<S, ValueContext<MessageOf<P>>>,
   options: EntitySettings & Expiry & {
     service: S;
     /** The type of the state. */
