@@ -125,6 +125,7 @@ def check_package_data():
     assert pkgutil.get_data(__package__, "data/prices.csv") == (HERE / "data/prices.csv").resolve().read_bytes()
     assert [each.name for each in HERE.rglob("*.csv")] == os.listdir(HERE / "data") == ["prices.csv"]
     assert (HERE / "data/prices.csv").stat().st_size == 14
+    assert abs(datetime.now().timestamp() - (HERE / "data/prices.csv").stat().st_mtime) < 86_400
     assert "templates" in next(os.walk(HERE))[1]
     with chdir(HERE / "data"):
         assert Path("prices.csv").resolve().is_file()

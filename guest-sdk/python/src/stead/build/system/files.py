@@ -10,6 +10,7 @@ import marshal
 import os
 import stat
 import sys
+import time
 import zlib
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn, Self
@@ -31,6 +32,8 @@ Ask = Callable[[str, bytes], bytes | None]
 
 #: In place of a size.
 FOLDER = -1
+#: The time of every file. Frameworks derive ETags from it, so with a constant one browsers would miss a deploy.
+BUILT_AT_SECONDS = int(time.time())
 
 #: By the letter in the mode of `open`.
 OPEN_FLAGS = {"r": 0, "w": os.O_CREAT | os.O_TRUNC, "x": os.O_CREAT | os.O_EXCL, "a": os.O_CREAT | os.O_APPEND}
@@ -295,8 +298,8 @@ def _stat(path: Any, **_: Any) -> os.stat_result:
     size = _size(path)
     mode = stat.S_IFDIR | 0o555 if size == FOLDER else stat.S_IFREG | 0o444
     number = zlib.crc32(os.fsencode(absolute(path)))
-    nanoseconds = {"st_atime_ns": 0, "st_mtime_ns": 0, "st_ctime_ns": 0}
-    return os.stat_result((mode, number, 0, 1, 0, 0, max(size, 0), 0, 0, 0), nanoseconds)
+    nanoseconds = dict.fromkeys(("st_atime_ns", "st_mtime_ns", "st_ctime_ns"), BUILT_AT_SECONDS * 10**9)
+    return os.stat_result((mode, number, 0, 1, 0, 0, max(size, 0), *[BUILT_AT_SECONDS] * 3), nanoseconds)
 
 
 def _access(path: Any, mode: int, **_: Any) -> bool:

@@ -13,7 +13,7 @@ def _adjust_file_response(module: Any) -> None:
     set_headers = module.FileResponse.set_stat_headers
 
     def set_stat_headers(self: Any, found: os.stat_result) -> None:
-        # Starlette derives these from the file's time. That never changes here, so browsers would miss a deploy.
+        # Starlette derives these from the file's time. That is the build's here, so each deploy would empty the caches.
         with open(self.path, "rb") as file:
             self.headers.setdefault("etag", f'"{found.st_size:x}-{zlib.crc32(file.read()):x}"')
         self.headers.setdefault("last-modified", module.formatdate(usegmt=True))
