@@ -1751,6 +1751,7 @@ pub mod stead {
                 /// - `body-max-bytes` (default 16 MiB) for a request's body.
                 /// - `timeout-ms` (1 to 600000, default 30000) until the head of the response, and for work after its end.
                 /// - `cross-site-forms` (`true` or `false`), to take forms that pages of other origins post.
+                /// - `user-claim`, the claim that tells apart the users on whose behalf it calls.
                 /// - `needs` and `limit`: the options `stead.needs` and `stead.limit` as JSON.
                 pub settings: _rt::Vec<Setting>,
             }
@@ -1994,7 +1995,7 @@ pub mod stead {
             ///   the command fails with FAILED_PRECONDITION and changes nothing.
             #[derive(Clone)]
             pub struct TimerChange {
-                /// 1 to 256 bytes, or empty for an order.
+                /// 1 to 256 bytes, or empty for an order. Names that begin with `stead.connection/` belong to the host.
                 pub name: _rt::String,
                 /// None cancels it.
                 pub timer: Option<Timer>,
@@ -2178,6 +2179,383 @@ pub mod stead {
                         len3,
                         result7,
                         len7,
+                    );
+                }
+            }
+        }
+        /// The connections of the event-sourced or value entity whose `handle` runs. Elsewhere a call is a trap. An older
+        /// host refuses a module that imports this interface, as with `atomic`.
+        ///
+        /// A method of such an entity whose request and response are streams is a connection. Each of its turns is a command
+        /// of that method, with the caller's claims, the connection's id in the metadata `stead-connection`, and one of these
+        /// in `stead-stream-turn`:
+        ///
+        /// - `opened`: the payload is the first message, which names the entity. The connection is listed already.
+        /// - `message`: the payload is a later message.
+        /// - `closed`: the payload is empty, and the connection is no longer listed. Each accepted opening has one such turn,
+        ///   unless the entity is deleted first.
+        ///
+        /// A reply goes to the turn's connection, after the messages that the turn has sent. The answer `none` sends nothing,
+        /// and a forward is a crash. A rejection or a crash ends the connection with that status.
+        ///
+        /// The calls below take effect in their order when the command's write is durable, and not at all if the command is
+        /// rejected. A call for a connection that is not open does nothing. A command fails with RESOURCE_EXHAUSTED, and stores
+        /// nothing, if it makes more than 10,000 of them, sends more than 4 MiB, or attaches more than 2 KiB to a connection.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod connections {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[derive(Clone)]
+            pub struct Connection {
+                /// Unique for ever. It is no secret.
+                pub id: _rt::String,
+                /// The method's name within its service.
+                pub method: _rt::String,
+                /// Empty until something is attached.
+                pub attachment: _rt::Vec<u8>,
+            }
+            impl ::core::fmt::Debug for Connection {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Connection")
+                        .field("id", &self.id)
+                        .field("method", &self.method)
+                        .field("attachment", &self.attachment)
+                        .finish()
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The open connections, oldest first, with the changes of the running command.
+            #[allow(async_fn_in_trait)]
+            pub fn list_open() -> _rt::Vec<Connection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "list-open"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = *ptr0.add(0).cast::<*mut u8>();
+                    let l3 = *ptr0
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let base13 = l2;
+                    let len13 = l3;
+                    let mut result13 = _rt::Vec::with_capacity(len13);
+                    for i in 0..len13 {
+                        let base = base13
+                            .add(i * (6 * ::core::mem::size_of::<*const u8>()));
+                        let e13 = {
+                            let l4 = *base.add(0).cast::<*mut u8>();
+                            let l5 = *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>();
+                            let len6 = l5;
+                            let bytes6 = _rt::Vec::from_raw_parts(l4.cast(), len6, len6);
+                            let l7 = *base
+                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>();
+                            let l8 = *base
+                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>();
+                            let len9 = l8;
+                            let bytes9 = _rt::Vec::from_raw_parts(l7.cast(), len9, len9);
+                            let l10 = *base
+                                .add(4 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>();
+                            let l11 = *base
+                                .add(5 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>();
+                            let len12 = l11;
+                            Connection {
+                                id: _rt::string_lift(bytes6),
+                                method: _rt::string_lift(bytes9),
+                                attachment: <_ as From<
+                                    _rt::Vec<_>,
+                                >>::from(_rt::Vec::from_raw_parts(l10.cast(), len12, len12)),
+                            }
+                        };
+                        result13.push(e13);
+                    }
+                    _rt::cabi_dealloc(
+                        base13,
+                        len13 * (6 * ::core::mem::size_of::<*const u8>()),
+                        ::core::mem::size_of::<*const u8>(),
+                    );
+                    let result14 = result13;
+                    result14
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// An open connection, or the one whose turn this is.
+            #[allow(async_fn_in_trait)]
+            pub fn find(id: &str) -> Option<Connection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 7 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 7
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = id;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "find"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: *mut u8, _: usize, _: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result13 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l5 = *ptr1
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len6 = l5;
+                                let bytes6 = _rt::Vec::from_raw_parts(
+                                    l4.cast(),
+                                    len6,
+                                    len6,
+                                );
+                                let l7 = *ptr1
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l8 = *ptr1
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len9 = l8;
+                                let bytes9 = _rt::Vec::from_raw_parts(
+                                    l7.cast(),
+                                    len9,
+                                    len9,
+                                );
+                                let l10 = *ptr1
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l11 = *ptr1
+                                    .add(6 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len12 = l11;
+                                Connection {
+                                    id: _rt::string_lift(bytes6),
+                                    method: _rt::string_lift(bytes9),
+                                    attachment: <_ as From<
+                                        _rt::Vec<_>,
+                                    >>::from(_rt::Vec::from_raw_parts(l10.cast(), len12, len12)),
+                                }
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result13
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Sends a response of the connection's method, in protobuf's binary encoding. It is not stored.
+            #[allow(async_fn_in_trait)]
+            pub fn send(id: &str, payload: &[u8]) -> () {
+                unsafe {
+                    let vec0 = id;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = payload;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "send"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1.cast_mut(), len1);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The same for all open connections of a method.
+            #[allow(async_fn_in_trait)]
+            pub fn broadcast(
+                method: &str,
+                payload: &[u8],
+                except: &[_rt::String],
+            ) -> () {
+                unsafe {
+                    let vec0 = method;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = payload;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec3 = except;
+                    let len3 = vec3.len();
+                    let layout3 = _rt::alloc::Layout::from_size_align(
+                            vec3.len() * (2 * ::core::mem::size_of::<*const u8>()),
+                            ::core::mem::size_of::<*const u8>(),
+                        )
+                        .unwrap();
+                    let (result3, _cleanup3) = wit_bindgen::rt::Cleanup::new(layout3);
+                    for (i, e) in vec3.into_iter().enumerate() {
+                        let base = result3
+                            .add(i * (2 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            let vec2 = e;
+                            let ptr2 = vec2.as_ptr().cast::<u8>();
+                            let len2 = vec2.len();
+                            *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len2;
+                            *base.add(0).cast::<*mut u8>() = ptr2.cast_mut();
+                        }
+                    }
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "broadcast"]
+                        fn wit_import4(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import4(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import4(
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        result3,
+                        len3,
+                    );
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Replaces the attachment. It is stored until the connection's close, so a change costs a write.
+            #[allow(async_fn_in_trait)]
+            pub fn attach(id: &str, attachment: &[u8]) -> () {
+                unsafe {
+                    let vec0 = id;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = attachment;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "attach"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1.cast_mut(), len1);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Ends a connection behind the messages that it was sent, with a gRPC status code. 0 is a normal end.
+            #[allow(async_fn_in_trait)]
+            pub fn close(id: &str, code: u32, reason: &str) -> () {
+                unsafe {
+                    let vec0 = id;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = reason;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "close"]
+                        fn wit_import2(
+                            _: *mut u8,
+                            _: usize,
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(
+                        ptr0.cast_mut(),
+                        len0,
+                        _rt::as_i32(&code),
+                        ptr1.cast_mut(),
+                        len1,
                     );
                 }
             }
@@ -2617,6 +2995,10 @@ pub mod stead {
             /// the milliseconds since 1970 in 8 bytes, the lowest first.
             ///
             /// The method `CallAs` of that service makes the call in its `stead.web.v1.UserCall` on behalf of a user.
+            ///
+            /// The method `HandOver` takes the same message from an HTTP handler, for a connection, a live method or a streamed
+            /// command, and replies with a ticket in ASCII. If the handler's response has the ticket in the header
+            /// `stead-hand-over`, the host serves that call to the client instead.
             #[allow(async_fn_in_trait)]
             pub fn call(target: &Target) -> Result<_rt::Vec<u8>, Rejection> {
                 unsafe {
@@ -5482,6 +5864,427 @@ pub mod stead {
                         _ => _rt::invalid_enum_discriminant(),
                     };
                     result10
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The names of the granted secrets, also of those that have no value.
+            #[allow(async_fn_in_trait)]
+            pub fn names() -> _rt::Vec<_rt::String> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/secrets@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "names"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = *ptr0.add(0).cast::<*mut u8>();
+                    let l3 = *ptr0
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let base7 = l2;
+                    let len7 = l3;
+                    let mut result7 = _rt::Vec::with_capacity(len7);
+                    for i in 0..len7 {
+                        let base = base7
+                            .add(i * (2 * ::core::mem::size_of::<*const u8>()));
+                        let e7 = {
+                            let l4 = *base.add(0).cast::<*mut u8>();
+                            let l5 = *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>();
+                            let len6 = l5;
+                            let bytes6 = _rt::Vec::from_raw_parts(l4.cast(), len6, len6);
+                            _rt::string_lift(bytes6)
+                        };
+                        result7.push(e7);
+                    }
+                    _rt::cabi_dealloc(
+                        base7,
+                        len7 * (2 * ::core::mem::size_of::<*const u8>()),
+                        ::core::mem::size_of::<*const u8>(),
+                    );
+                    let result8 = result7;
+                    result8
+                }
+            }
+        }
+        /// HTTP requests whose bodies an action writes piece by piece. All that is said of `requests` holds for them too.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod uploads {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type Rejection = super::super::super::stead::function::types::Rejection;
+            pub type Request = super::super::super::stead::function::http::Request;
+            pub type Task = super::super::super::stead::function::tasks::Task;
+            #[allow(unused_unsafe, clippy::all)]
+            /// As `requests.start-open`, but `body` is only the beginning of the request's body, which may have any size.
+            /// The number of the task names the upload at once, and later also the body of the response.
+            ///
+            /// With the header `content-length`, the body must have exactly that length, or the request is broken off and
+            /// fails with INVALID_ARGUMENT (3). Without it, the body is sent in chunks. The response may come before the
+            /// body has ended. Until then the request fails if no piece leaves for 300 s.
+            ///
+            /// `requests.close`, a cancellation and the end of the action break off a body that has not ended, so that the
+            /// server cannot take it for complete.
+            #[allow(async_fn_in_trait)]
+            pub fn start_upload(request: &Request) -> Result<Task, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let super::super::super::stead::function::http::Request {
+                        method: method0,
+                        url: url0,
+                        headers: headers0,
+                        body: body0,
+                        timeout_ms: timeout_ms0,
+                    } = request;
+                    let vec1 = method0;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec2 = url0;
+                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                    let len2 = vec2.len();
+                    let vec6 = headers0;
+                    let len6 = vec6.len();
+                    let layout6 = _rt::alloc::Layout::from_size_align(
+                            vec6.len() * (4 * ::core::mem::size_of::<*const u8>()),
+                            ::core::mem::size_of::<*const u8>(),
+                        )
+                        .unwrap();
+                    let (result6, _cleanup6) = wit_bindgen::rt::Cleanup::new(layout6);
+                    for (i, e) in vec6.into_iter().enumerate() {
+                        let base = result6
+                            .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            let super::super::super::stead::function::types::MetadataEntry {
+                                name: name3,
+                                value: value3,
+                            } = e;
+                            let vec4 = name3;
+                            let ptr4 = vec4.as_ptr().cast::<u8>();
+                            let len4 = vec4.len();
+                            *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len4;
+                            *base.add(0).cast::<*mut u8>() = ptr4.cast_mut();
+                            let vec5 = value3;
+                            let ptr5 = vec5.as_ptr().cast::<u8>();
+                            let len5 = vec5.len();
+                            *base
+                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len5;
+                            *base
+                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>() = ptr5.cast_mut();
+                        }
+                    }
+                    let vec7 = body0;
+                    let ptr7 = vec7.as_ptr().cast::<u8>();
+                    let len7 = vec7.len();
+                    let (result8_0, result8_1) = match timeout_ms0 {
+                        Some(e) => (1i32, _rt::as_i32(e)),
+                        None => (0i32, 0i32),
+                    };
+                    let ptr9 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/uploads@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-upload"]
+                        fn wit_import10(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: i32,
+                            _: i32,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import10(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                        _: i32,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import10(
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2.cast_mut(),
+                        len2,
+                        result6,
+                        len6,
+                        ptr7.cast_mut(),
+                        len7,
+                        result8_0,
+                        result8_1,
+                        ptr9,
+                    );
+                    let l11 = i32::from(*ptr9.add(0).cast::<u8>());
+                    let result26 = match l11 {
+                        0 => {
+                            let e = {
+                                let l12 = *ptr9
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l12 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l13 = *ptr9
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l14 = *ptr9
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l15 = *ptr9
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len16 = l15;
+                                let bytes16 = _rt::Vec::from_raw_parts(
+                                    l14.cast(),
+                                    len16,
+                                    len16,
+                                );
+                                let l17 = *ptr9
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l18 = *ptr9
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base25 = l17;
+                                let len25 = l18;
+                                let mut result25 = _rt::Vec::with_capacity(len25);
+                                for i in 0..len25 {
+                                    let base = base25
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e25 = {
+                                        let l19 = *base.add(0).cast::<*mut u8>();
+                                        let l20 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len21 = l20;
+                                        let bytes21 = _rt::Vec::from_raw_parts(
+                                            l19.cast(),
+                                            len21,
+                                            len21,
+                                        );
+                                        let l22 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l23 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len24 = l23;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes21),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l22.cast(), len24, len24)),
+                                        }
+                                    };
+                                    result25.push(e25);
+                                }
+                                _rt::cabi_dealloc(
+                                    base25,
+                                    len25 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l13 as u32,
+                                    message: _rt::string_lift(bytes16),
+                                    details: result25,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result26
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Writes the next piece, or with none ends the body. Pieces leave in the order in which they were started,
+            /// and count among the bytes of `tasks` until then. To cancel a write does not take its piece back.
+            ///
+            /// The task finishes as `read(ok(none))` when the connection has taken the piece. FAILED_PRECONDITION (9), at
+            /// once or as the result, means that the request takes no more: the result of `start-upload` says why.
+            #[allow(async_fn_in_trait)]
+            pub fn start_write(
+                upload: Task,
+                piece: Option<&[u8]>,
+            ) -> Result<Task, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let (result1_0, result1_1, result1_2) = match piece {
+                        Some(e) => {
+                            let vec0 = e;
+                            let ptr0 = vec0.as_ptr().cast::<u8>();
+                            let len0 = vec0.len();
+                            (1i32, ptr0.cast_mut(), len0)
+                        }
+                        None => (0i32, ::core::ptr::null_mut(), 0usize),
+                    };
+                    let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/uploads@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-write"]
+                        fn wit_import3(_: i32, _: i32, _: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import3(
+                        _: i32,
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import3(
+                        _rt::as_i32(upload),
+                        result1_0,
+                        result1_1,
+                        result1_2,
+                        ptr2,
+                    );
+                    let l4 = i32::from(*ptr2.add(0).cast::<u8>());
+                    let result19 = match l4 {
+                        0 => {
+                            let e = {
+                                let l5 = *ptr2
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l5 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l6 = *ptr2
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l7 = *ptr2
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l8 = *ptr2
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len9 = l8;
+                                let bytes9 = _rt::Vec::from_raw_parts(
+                                    l7.cast(),
+                                    len9,
+                                    len9,
+                                );
+                                let l10 = *ptr2
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l11 = *ptr2
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base18 = l10;
+                                let len18 = l11;
+                                let mut result18 = _rt::Vec::with_capacity(len18);
+                                for i in 0..len18 {
+                                    let base = base18
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e18 = {
+                                        let l12 = *base.add(0).cast::<*mut u8>();
+                                        let l13 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len14 = l13;
+                                        let bytes14 = _rt::Vec::from_raw_parts(
+                                            l12.cast(),
+                                            len14,
+                                            len14,
+                                        );
+                                        let l15 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l16 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len17 = l16;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes14),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l15.cast(), len17, len17)),
+                                        }
+                                    };
+                                    result18.push(e18);
+                                }
+                                _rt::cabi_dealloc(
+                                    base18,
+                                    len18 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l6 as u32,
+                                    message: _rt::string_lift(bytes9),
+                                    details: result18,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result19
                 }
             }
         }
@@ -9467,10 +10270,136 @@ macro_rules! __export_all_functions_impl {
         : () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:stead:function@0.1.0:all-functions:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 4163] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 4617] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xbf\x1f\x01A\x02\x01\
-A,\x01B.\x01p}\x01p\0\x04\0\x05place\x03\0\x01\x01q\x04\x04time\0\0\x0creverse-t\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x85#\x01A\x02\x01A0\x01\
+B.\x01p}\x01p\0\x04\0\x05place\x03\0\x01\x01q\x04\x04time\0\0\x0creverse-time\0\0\
+\x06custom\x01x\0\x0ecustom-or-next\x01x\0\x04\0\x05clock\x03\0\x03\x01r\x03\x09\
+votes-fory\x06votersy\x04mine\x7f\x04\0\x05tally\x03\0\x05\x01@\x01\x02at\x02\0x\
+\x04\0\x07counter\x01\x07\x01j\x01x\x01s\x01@\x02\x02at\x02\x01nx\0\x08\x04\0\x0b\
+counter-add\x01\x09\x01@\x01\x02at\x02\0\x7f\x04\0\x04flag\x01\x0a\x01j\0\x01s\x01\
+@\x01\x02at\x02\0\x0b\x04\0\x0bflag-enable\x01\x0c\x01k\0\x01@\x01\x02at\x02\0\x0d\
+\x04\0\x08register\x01\x0e\x01j\x01\x7f\x01s\x01@\x03\x02at\x02\x05value\0\x05cl\
+ock\x04\0\x0f\x04\0\x0cregister-set\x01\x10\x01@\x01\x02at\x02\0w\x04\0\x08set-s\
+ize\x01\x11\x01@\x02\x02at\x02\x07element\0\0\x7f\x04\0\x0cset-contains\x01\x12\x01\
+p\0\x01@\x03\x02at\x02\x05after\x0d\x03maxy\0\x13\x04\0\x0cset-elements\x01\x14\x01\
+@\x02\x02at\x02\x07element\0\0\x0f\x04\0\x0aset-insert\x01\x15\x04\0\x07set-add\x01\
+\x15\x04\0\x0aset-remove\x01\x15\x04\0\x09set-clear\x01\x0c\x04\0\x08map-size\x01\
+\x11\x01@\x02\x02at\x02\x03key\0\0\x7f\x04\0\x0cmap-contains\x01\x16\x04\0\x08ma\
+p-keys\x01\x14\x01@\x02\x02at\x02\x03key\0\0\x0f\x04\0\x0amap-remove\x01\x17\x04\
+\0\x09map-clear\x01\x0c\x01@\x01\x02at\x02\0\x06\x04\0\x05votes\x01\x18\x01@\x02\
+\x02at\x02\x04vote\x7f\0\x0b\x04\0\x04vote\x01\x19\x03\0\x19stead:function/data@\
+0.1.0\x05\0\x01B'\x01p}\x01r\x02\x09type-names\x04data\0\x04\0\x07message\x03\0\x01\
+\x01r\x02\x04names\x05values\x04\0\x0emetadata-entry\x03\0\x03\x01r\x02\x04names\
+\x05values\x04\0\x07setting\x03\0\x05\x01p\x06\x01r\x06\x07services\x04kinds\x0c\
+journal-names\x0esnapshot-everyy\x12passivate-after-msy\x08settings\x07\x04\0\x0b\
+entity-type\x03\0\x08\x01p\x09\x01r\x03\x13file-descriptor-set\0\x0centity-types\
+\x0a\x03sdks\x04\0\x0bdescription\x03\0\x0b\x01p\x04\x01r\x06\x06methods\x07payl\
+oad\0\x08metadata\x0d\x02ids\x06now-msw\x04seedw\x04\0\x07command\x03\0\x0e\x01r\
+\x04\x07services\x06methods\x07payload\0\x08metadata\x0d\x04\0\x04call\x03\0\x10\
+\x01q\x03\x05reply\x01\0\0\x07forward\x01\x11\0\x04none\0\0\x04\0\x06answer\x03\0\
+\x12\x01r\x02\x04call\x11\x0bsynchronous\x7f\x04\0\x06effect\x03\0\x14\x01q\x03\x04\
+none\0\0\x06update\x01\x02\0\x06delete\0\0\x04\0\x0cstate-change\x03\0\x16\x01q\x02\
+\x08after-ms\x01w\0\x05at-ms\x01w\0\x04\0\x03due\x03\0\x18\x01kw\x01r\x04\x03due\
+\x19\x08every-ms\x1a\x06methods\x07payload\0\x04\0\x05timer\x03\0\x1b\x01k\x1c\x01\
+r\x02\x04names\x05timer\x1d\x04\0\x0ctimer-change\x03\0\x1e\x01p\x15\x01p\x02\x01\
+p\x1f\x01r\x05\x06answer\x13\x07effects\x20\x06events!\x0cstate-change\x17\x06ti\
+mers\"\x04\0\x07outcome\x03\0#\x01r\x03\x04codey\x07messages\x07details!\x04\0\x09\
+rejection\x03\0%\x03\0\x1astead:function/types@0.1.0\x05\x01\x02\x03\0\x01\x04ca\
+ll\x01B\x04\x02\x03\x02\x01\x02\x04\0\x04call\x03\0\0\x01@\x01\x04call\x01\x01\0\
+\x04\0\x08together\x01\x02\x03\0\x1bstead:function/atomic@0.1.0\x05\x03\x01B\x12\
+\x01p}\x01r\x03\x02ids\x06methods\x0aattachment\0\x04\0\x0aconnection\x03\0\x01\x01\
+p\x02\x01@\0\0\x03\x04\0\x09list-open\x01\x04\x01k\x02\x01@\x01\x02ids\0\x05\x04\
+\0\x04find\x01\x06\x01@\x02\x02ids\x07payload\0\x01\0\x04\0\x04send\x01\x07\x01p\
+s\x01@\x03\x06methods\x07payload\0\x06except\x08\x01\0\x04\0\x09broadcast\x01\x09\
+\x01@\x02\x02ids\x0aattachment\0\x01\0\x04\0\x06attach\x01\x0a\x01@\x03\x02ids\x04\
+codey\x06reasons\x01\0\x04\0\x05close\x01\x0b\x03\0\x20stead:function/connection\
+s@0.1.0\x05\x04\x02\x03\0\x01\x06effect\x02\x03\0\x01\x09rejection\x02\x03\0\x01\
+\x06answer\x01B\x1a\x02\x03\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x05\
+\x04\0\x06effect\x03\0\x02\x02\x03\x02\x01\x06\x04\0\x09rejection\x03\0\x04\x02\x03\
+\x02\x01\x07\x04\0\x06answer\x03\0\x06\x01p\x03\x01r\x02\x06answer\x07\x07effect\
+s\x08\x04\0\x08response\x03\0\x09\x01q\x02\x09cancelled\0\0\x11deadline-exceeded\
+\0\0\x04\0\x04gone\x03\0\x0b\x01p}\x01k\x0d\x01j\x01\x0e\x01\x0c\x01@\0\0\x0f\x04\
+\0\x07receive\x01\x10\x01j\0\x01\x0c\x01@\x01\x08response\x0a\0\x11\x04\0\x04sen\
+d\x01\x12\x01j\x01\x0d\x01\x05\x01@\x01\x06target\x01\0\x13\x04\0\x04call\x01\x14\
+\x01@\x01\x0cmillisecondsw\0\x11\x04\0\x05sleep\x01\x15\x03\0\x1astead:function/\
+calls@0.1.0\x05\x08\x02\x03\0\x01\x0emetadata-entry\x01B\x0e\x02\x03\x02\x01\x09\
+\x04\0\x0emetadata-entry\x03\0\0\x02\x03\x02\x01\x06\x04\0\x09rejection\x03\0\x02\
+\x01p\x01\x01p}\x01ky\x01r\x05\x06methods\x03urls\x07headers\x04\x04body\x05\x0a\
+timeout-ms\x06\x04\0\x07request\x03\0\x07\x01r\x03\x06status{\x07headers\x04\x04\
+body\x05\x04\0\x08response\x03\0\x09\x01j\x01\x0a\x01\x03\x01@\x01\x07request\x08\
+\0\x0b\x04\0\x05fetch\x01\x0c\x03\0\x19stead:function/http@0.1.0\x05\x0a\x01B\x03\
+\x01@\x01\x04texts\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\0\x03\0\x1b\
+stead:function/output@0.1.0\x05\x0b\x02\x03\0\x04\x04gone\x02\x03\0\x04\x08respo\
+nse\x01B(\x02\x03\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x09\x04\0\x0e\
+metadata-entry\x03\0\x02\x02\x03\x02\x01\x06\x04\0\x09rejection\x03\0\x04\x02\x03\
+\x02\x01\x0c\x04\0\x04gone\x03\0\x06\x02\x03\x02\x01\x0d\x04\0\x08response\x03\0\
+\x08\x01y\x04\0\x04task\x03\0\x0a\x01p\x03\x01p}\x01r\x03\x06status{\x07headers\x0c\
+\x04body\x0d\x04\0\x0dhttp-response\x03\0\x0e\x01j\x01\x0d\x01\x05\x01j\0\x01\x07\
+\x01k\x0d\x01j\x01\x12\x01\x07\x01j\x01\x0f\x01\x05\x01j\x01\x12\x01\x05\x01q\x06\
+\x06called\x01\x10\0\x05slept\x01\x11\0\x08received\x01\x13\0\x04sent\x01\x11\0\x09\
+responded\x01\x14\0\x04read\x01\x15\0\x04\0\x08finished\x03\0\x16\x01j\x01\x0b\x01\
+\x05\x01@\x01\x06target\x01\0\x18\x04\0\x0astart-call\x01\x19\x01@\x01\x0cmillis\
+econdsw\0\x18\x04\0\x0bstart-sleep\x01\x1a\x01@\0\0\x18\x04\0\x0dstart-receive\x01\
+\x1b\x01@\x01\x08response\x09\0\x18\x04\0\x0astart-send\x01\x1c\x01@\x01\x04task\
+\x0b\x01\0\x04\0\x06cancel\x01\x1d\x01ky\x01o\x02\x0b\x17\x01k\x1f\x01@\x01\x0at\
+imeout-ms\x1e\0\x20\x04\0\x04wait\x01!\x03\0\x1astead:function/tasks@0.1.0\x05\x0e\
+\x02\x03\0\x05\x07request\x02\x03\0\x07\x04task\x01B\x0e\x02\x03\x02\x01\x06\x04\
+\0\x09rejection\x03\0\0\x02\x03\x02\x01\x0f\x04\0\x07request\x03\0\x02\x02\x03\x02\
+\x01\x10\x04\0\x04task\x03\0\x04\x01j\x01\x05\x01\x01\x01@\x01\x07request\x03\0\x06\
+\x04\0\x0bstart-fetch\x01\x07\x04\0\x0astart-open\x01\x07\x01@\x01\x04body\x05\0\
+\x06\x04\0\x0astart-read\x01\x08\x01@\x01\x04body\x05\x01\0\x04\0\x05close\x01\x09\
+\x03\0\x1dstead:function/requests@0.1.0\x05\x11\x01B\x04\x01j\0\x01s\x01@\x02\x04\
+names\x05values\0\0\x04\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dst\
+ead:function/response@0.1.0\x05\x12\x01B\x06\x01j\x01s\x01s\x01@\x01\x04names\0\0\
+\x04\0\x03get\x01\x01\x01ps\x01@\0\0\x02\x04\0\x05names\x01\x03\x03\0\x1cstead:f\
+unction/secrets@0.1.0\x05\x13\x01B\x0d\x02\x03\x02\x01\x06\x04\0\x09rejection\x03\
+\0\0\x02\x03\x02\x01\x0f\x04\0\x07request\x03\0\x02\x02\x03\x02\x01\x10\x04\0\x04\
+task\x03\0\x04\x01j\x01\x05\x01\x01\x01@\x01\x07request\x03\0\x06\x04\0\x0cstart\
+-upload\x01\x07\x01p}\x01k\x08\x01@\x02\x06upload\x05\x05piece\x09\0\x06\x04\0\x0b\
+start-write\x01\x0a\x03\0\x1cstead:function/uploads@0.1.0\x05\x14\x02\x03\0\x01\x07\
+command\x02\x03\0\x01\x07outcome\x01B\x09\x02\x03\x02\x01\x15\x04\0\x07command\x03\
+\0\0\x02\x03\x02\x01\x16\x04\0\x07outcome\x03\0\x02\x02\x03\x02\x01\x06\x04\0\x09\
+rejection\x03\0\x04\x01j\x01\x03\x01\x05\x01@\x03\x07services\x09entity-ids\x07c\
+ommand\x01\0\x06\x04\0\x06handle\x01\x07\x04\0\x1fstead:function/replicated@0.1.\
+0\x05\x17\x02\x03\0\x01\x0bdescription\x01B\x04\x02\x03\x02\x01\x18\x04\0\x0bdes\
+cription\x03\0\0\x01@\0\0\x01\x04\0\x08describe\x01\x02\x04\0\x1estead:function/\
+discovery@0.1.0\x05\x19\x02\x03\0\x01\x07message\x01B\x19\x02\x03\x02\x01\x15\x04\
+\0\x07command\x03\0\0\x02\x03\x02\x01\x1a\x04\0\x07message\x03\0\x02\x02\x03\x02\
+\x01\x16\x04\0\x07outcome\x03\0\x04\x02\x03\x02\x01\x06\x04\0\x09rejection\x03\0\
+\x06\x04\0\x08instance\x03\x01\x01i\x08\x01@\x02\x0bentity-types\x09entity-ids\0\
+\x09\x04\0\x15[constructor]instance\x01\x0a\x01h\x08\x01j\0\x01s\x01@\x02\x04sel\
+f\x0b\x05state\x03\0\x0c\x04\0\x18[method]instance.restore\x01\x0d\x01p\x03\x01@\
+\x02\x04self\x0b\x06events\x0e\0\x0c\x04\0\x16[method]instance.apply\x01\x0f\x01\
+j\x01\x05\x01\x07\x01@\x02\x04self\x0b\x07command\x01\0\x10\x04\0\x17[method]ins\
+tance.handle\x01\x11\x01k\x03\x01@\x01\x04self\x0b\0\x12\x04\0\x19[method]instan\
+ce.snapshot\x01\x13\x04\0\x1bstead:function/entity@0.1.0\x05\x1b\x01B\x0e\x02\x03\
+\x02\x01\x07\x04\0\x06answer\x03\0\0\x02\x03\x02\x01\x15\x04\0\x07command\x03\0\x02\
+\x02\x03\x02\x01\x05\x04\0\x06effect\x03\0\x04\x02\x03\x02\x01\x06\x04\0\x09reje\
+ction\x03\0\x06\x01j\x01\x01\x01\x07\x01p\x05\x01r\x02\x06answer\x08\x07effects\x09\
+\x04\0\x0aconclusion\x03\0\x0a\x01@\x02\x07services\x07command\x03\0\x0b\x04\0\x06\
+handle\x01\x0c\x04\0\x1bstead:function/action@0.1.0\x05\x1c\x02\x03\0\x01\x0csta\
+te-change\x01B\x09\x02\x03\x02\x01\x1a\x04\0\x07message\x03\0\0\x02\x03\x02\x01\x1d\
+\x04\0\x0cstate-change\x03\0\x02\x01k\x01\x01p\x01\x01j\x01\x03\x01s\x01@\x04\x07\
+services\x09entity-ids\x03row\x04\x06events\x05\0\x06\x04\0\x06update\x01\x07\x04\
+\0\x19stead:function/view@0.1.0\x05\x1e\x04\0\"stead:function/all-functions@0.1.\
+0\x04\0\x0b\x13\x01\0\x0dall-functions\x03\0\0\0G\x09producers\x01\x0cprocessed-\
+by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+        };
+    };
+}
+#[doc(inline)]
+pub use __export_all_functions_impl as __export_function;
+#[rustfmt::skip]
+#[cfg(target_arch = "wasm32")]
+#[unsafe(
+    link_section = "component-type:wit-bindgen:0.60.0:stead:function@0.1.0:all-functions-with-all-of-its-exports-removed:encoded world"
+)]
+#[doc(hidden)]
+#[allow(clippy::octal_escapes)]
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3685] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xc1\x1b\x01A\x02\x01\
+A!\x01B.\x01p}\x01p\0\x04\0\x05place\x03\0\x01\x01q\x04\x04time\0\0\x0creverse-t\
 ime\0\0\x06custom\x01x\0\x0ecustom-or-next\x01x\0\x04\0\x05clock\x03\0\x03\x01r\x03\
 \x09votes-fory\x06votersy\x04mine\x7f\x04\0\x05tally\x03\0\x05\x01@\x01\x02at\x02\
 \0x\x04\0\x07counter\x01\x07\x01j\x01x\x01s\x01@\x02\x02at\x02\x01nx\0\x08\x04\0\
@@ -9504,164 +10433,60 @@ p\x02\x01p\x1f\x01r\x05\x06answer\x13\x07effects\x20\x06events!\x0cstate-change\
 \x06timers\"\x04\0\x07outcome\x03\0#\x01r\x03\x04codey\x07messages\x07details!\x04\
 \0\x09rejection\x03\0%\x03\0\x1astead:function/types@0.1.0\x05\x01\x02\x03\0\x01\
 \x04call\x01B\x04\x02\x03\x02\x01\x02\x04\0\x04call\x03\0\0\x01@\x01\x04call\x01\
-\x01\0\x04\0\x08together\x01\x02\x03\0\x1bstead:function/atomic@0.1.0\x05\x03\x02\
-\x03\0\x01\x06effect\x02\x03\0\x01\x09rejection\x02\x03\0\x01\x06answer\x01B\x1a\
-\x02\x03\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06effect\
-\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x04\x02\x03\x02\x01\x06\x04\
-\0\x06answer\x03\0\x06\x01p\x03\x01r\x02\x06answer\x07\x07effects\x08\x04\0\x08r\
-esponse\x03\0\x09\x01q\x02\x09cancelled\0\0\x11deadline-exceeded\0\0\x04\0\x04go\
-ne\x03\0\x0b\x01p}\x01k\x0d\x01j\x01\x0e\x01\x0c\x01@\0\0\x0f\x04\0\x07receive\x01\
-\x10\x01j\0\x01\x0c\x01@\x01\x08response\x0a\0\x11\x04\0\x04send\x01\x12\x01j\x01\
-\x0d\x01\x05\x01@\x01\x06target\x01\0\x13\x04\0\x04call\x01\x14\x01@\x01\x0cmill\
-isecondsw\0\x11\x04\0\x05sleep\x01\x15\x03\0\x1astead:function/calls@0.1.0\x05\x07\
-\x02\x03\0\x01\x0emetadata-entry\x01B\x0e\x02\x03\x02\x01\x08\x04\0\x0emetadata-\
-entry\x03\0\0\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x02\x01p\x01\x01p}\x01\
-ky\x01r\x05\x06methods\x03urls\x07headers\x04\x04body\x05\x0atimeout-ms\x06\x04\0\
-\x07request\x03\0\x07\x01r\x03\x06status{\x07headers\x04\x04body\x05\x04\0\x08re\
-sponse\x03\0\x09\x01j\x01\x0a\x01\x03\x01@\x01\x07request\x08\0\x0b\x04\0\x05fet\
-ch\x01\x0c\x03\0\x19stead:function/http@0.1.0\x05\x09\x01B\x03\x01@\x01\x04texts\
-\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\0\x03\0\x1bstead:function/o\
-utput@0.1.0\x05\x0a\x02\x03\0\x03\x04gone\x02\x03\0\x03\x08response\x01B(\x02\x03\
-\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x08\x04\0\x0emetadata-entry\
-\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x04\x02\x03\x02\x01\x0b\x04\
-\0\x04gone\x03\0\x06\x02\x03\x02\x01\x0c\x04\0\x08response\x03\0\x08\x01y\x04\0\x04\
-task\x03\0\x0a\x01p\x03\x01p}\x01r\x03\x06status{\x07headers\x0c\x04body\x0d\x04\
-\0\x0dhttp-response\x03\0\x0e\x01j\x01\x0d\x01\x05\x01j\0\x01\x07\x01k\x0d\x01j\x01\
-\x12\x01\x07\x01j\x01\x0f\x01\x05\x01j\x01\x12\x01\x05\x01q\x06\x06called\x01\x10\
-\0\x05slept\x01\x11\0\x08received\x01\x13\0\x04sent\x01\x11\0\x09responded\x01\x14\
-\0\x04read\x01\x15\0\x04\0\x08finished\x03\0\x16\x01j\x01\x0b\x01\x05\x01@\x01\x06\
-target\x01\0\x18\x04\0\x0astart-call\x01\x19\x01@\x01\x0cmillisecondsw\0\x18\x04\
-\0\x0bstart-sleep\x01\x1a\x01@\0\0\x18\x04\0\x0dstart-receive\x01\x1b\x01@\x01\x08\
-response\x09\0\x18\x04\0\x0astart-send\x01\x1c\x01@\x01\x04task\x0b\x01\0\x04\0\x06\
-cancel\x01\x1d\x01ky\x01o\x02\x0b\x17\x01k\x1f\x01@\x01\x0atimeout-ms\x1e\0\x20\x04\
-\0\x04wait\x01!\x03\0\x1astead:function/tasks@0.1.0\x05\x0d\x02\x03\0\x04\x07req\
-uest\x02\x03\0\x06\x04task\x01B\x0e\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\
-\0\x02\x03\x02\x01\x0e\x04\0\x07request\x03\0\x02\x02\x03\x02\x01\x0f\x04\0\x04t\
-ask\x03\0\x04\x01j\x01\x05\x01\x01\x01@\x01\x07request\x03\0\x06\x04\0\x0bstart-\
-fetch\x01\x07\x04\0\x0astart-open\x01\x07\x01@\x01\x04body\x05\0\x06\x04\0\x0ast\
-art-read\x01\x08\x01@\x01\x04body\x05\x01\0\x04\0\x05close\x01\x09\x03\0\x1dstea\
-d:function/requests@0.1.0\x05\x10\x01B\x04\x01j\0\x01s\x01@\x02\x04names\x05valu\
-es\0\0\x04\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dstead:function/\
-response@0.1.0\x05\x11\x01B\x03\x01j\x01s\x01s\x01@\x01\x04names\0\0\x04\0\x03ge\
-t\x01\x01\x03\0\x1cstead:function/secrets@0.1.0\x05\x12\x02\x03\0\x01\x07command\
-\x02\x03\0\x01\x07outcome\x01B\x09\x02\x03\x02\x01\x13\x04\0\x07command\x03\0\0\x02\
-\x03\x02\x01\x14\x04\0\x07outcome\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x09rejecti\
-on\x03\0\x04\x01j\x01\x03\x01\x05\x01@\x03\x07services\x09entity-ids\x07command\x01\
-\0\x06\x04\0\x06handle\x01\x07\x04\0\x1fstead:function/replicated@0.1.0\x05\x15\x02\
-\x03\0\x01\x0bdescription\x01B\x04\x02\x03\x02\x01\x16\x04\0\x0bdescription\x03\0\
-\0\x01@\0\0\x01\x04\0\x08describe\x01\x02\x04\0\x1estead:function/discovery@0.1.\
-0\x05\x17\x02\x03\0\x01\x07message\x01B\x19\x02\x03\x02\x01\x13\x04\0\x07command\
-\x03\0\0\x02\x03\x02\x01\x18\x04\0\x07message\x03\0\x02\x02\x03\x02\x01\x14\x04\0\
-\x07outcome\x03\0\x04\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x06\x04\0\x08\
-instance\x03\x01\x01i\x08\x01@\x02\x0bentity-types\x09entity-ids\0\x09\x04\0\x15\
-[constructor]instance\x01\x0a\x01h\x08\x01j\0\x01s\x01@\x02\x04self\x0b\x05state\
-\x03\0\x0c\x04\0\x18[method]instance.restore\x01\x0d\x01p\x03\x01@\x02\x04self\x0b\
-\x06events\x0e\0\x0c\x04\0\x16[method]instance.apply\x01\x0f\x01j\x01\x05\x01\x07\
-\x01@\x02\x04self\x0b\x07command\x01\0\x10\x04\0\x17[method]instance.handle\x01\x11\
-\x01k\x03\x01@\x01\x04self\x0b\0\x12\x04\0\x19[method]instance.snapshot\x01\x13\x04\
-\0\x1bstead:function/entity@0.1.0\x05\x19\x01B\x0e\x02\x03\x02\x01\x06\x04\0\x06\
-answer\x03\0\0\x02\x03\x02\x01\x13\x04\0\x07command\x03\0\x02\x02\x03\x02\x01\x04\
-\x04\0\x06effect\x03\0\x04\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x06\x01j\
-\x01\x01\x01\x07\x01p\x05\x01r\x02\x06answer\x08\x07effects\x09\x04\0\x0aconclus\
-ion\x03\0\x0a\x01@\x02\x07services\x07command\x03\0\x0b\x04\0\x06handle\x01\x0c\x04\
-\0\x1bstead:function/action@0.1.0\x05\x1a\x02\x03\0\x01\x0cstate-change\x01B\x09\
-\x02\x03\x02\x01\x18\x04\0\x07message\x03\0\0\x02\x03\x02\x01\x1b\x04\0\x0cstate\
--change\x03\0\x02\x01k\x01\x01p\x01\x01j\x01\x03\x01s\x01@\x04\x07services\x09en\
-tity-ids\x03row\x04\x06events\x05\0\x06\x04\0\x06update\x01\x07\x04\0\x19stead:f\
-unction/view@0.1.0\x05\x1c\x04\0\"stead:function/all-functions@0.1.0\x04\0\x0b\x13\
-\x01\0\x0dall-functions\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-c\
-omponent\x070.254.2\x10wit-bindgen-rust\x060.60.0";
-        };
-    };
-}
-#[doc(inline)]
-pub use __export_all_functions_impl as __export_function;
-#[rustfmt::skip]
-#[cfg(target_arch = "wasm32")]
-#[unsafe(
-    link_section = "component-type:wit-bindgen:0.60.0:stead:function@0.1.0:all-functions-with-all-of-its-exports-removed:encoded world"
-)]
-#[doc(hidden)]
-#[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3231] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xfb\x17\x01A\x02\x01\
-A\x1d\x01B.\x01p}\x01p\0\x04\0\x05place\x03\0\x01\x01q\x04\x04time\0\0\x0crevers\
-e-time\0\0\x06custom\x01x\0\x0ecustom-or-next\x01x\0\x04\0\x05clock\x03\0\x03\x01\
-r\x03\x09votes-fory\x06votersy\x04mine\x7f\x04\0\x05tally\x03\0\x05\x01@\x01\x02\
-at\x02\0x\x04\0\x07counter\x01\x07\x01j\x01x\x01s\x01@\x02\x02at\x02\x01nx\0\x08\
-\x04\0\x0bcounter-add\x01\x09\x01@\x01\x02at\x02\0\x7f\x04\0\x04flag\x01\x0a\x01\
-j\0\x01s\x01@\x01\x02at\x02\0\x0b\x04\0\x0bflag-enable\x01\x0c\x01k\0\x01@\x01\x02\
-at\x02\0\x0d\x04\0\x08register\x01\x0e\x01j\x01\x7f\x01s\x01@\x03\x02at\x02\x05v\
-alue\0\x05clock\x04\0\x0f\x04\0\x0cregister-set\x01\x10\x01@\x01\x02at\x02\0w\x04\
-\0\x08set-size\x01\x11\x01@\x02\x02at\x02\x07element\0\0\x7f\x04\0\x0cset-contai\
-ns\x01\x12\x01p\0\x01@\x03\x02at\x02\x05after\x0d\x03maxy\0\x13\x04\0\x0cset-ele\
-ments\x01\x14\x01@\x02\x02at\x02\x07element\0\0\x0f\x04\0\x0aset-insert\x01\x15\x04\
-\0\x07set-add\x01\x15\x04\0\x0aset-remove\x01\x15\x04\0\x09set-clear\x01\x0c\x04\
-\0\x08map-size\x01\x11\x01@\x02\x02at\x02\x03key\0\0\x7f\x04\0\x0cmap-contains\x01\
-\x16\x04\0\x08map-keys\x01\x14\x01@\x02\x02at\x02\x03key\0\0\x0f\x04\0\x0amap-re\
-move\x01\x17\x04\0\x09map-clear\x01\x0c\x01@\x01\x02at\x02\0\x06\x04\0\x05votes\x01\
-\x18\x01@\x02\x02at\x02\x04vote\x7f\0\x0b\x04\0\x04vote\x01\x19\x03\0\x19stead:f\
-unction/data@0.1.0\x05\0\x01B'\x01p}\x01r\x02\x09type-names\x04data\0\x04\0\x07m\
-essage\x03\0\x01\x01r\x02\x04names\x05values\x04\0\x0emetadata-entry\x03\0\x03\x01\
-r\x02\x04names\x05values\x04\0\x07setting\x03\0\x05\x01p\x06\x01r\x06\x07service\
-s\x04kinds\x0cjournal-names\x0esnapshot-everyy\x12passivate-after-msy\x08setting\
-s\x07\x04\0\x0bentity-type\x03\0\x08\x01p\x09\x01r\x03\x13file-descriptor-set\0\x0c\
-entity-types\x0a\x03sdks\x04\0\x0bdescription\x03\0\x0b\x01p\x04\x01r\x06\x06met\
-hods\x07payload\0\x08metadata\x0d\x02ids\x06now-msw\x04seedw\x04\0\x07command\x03\
-\0\x0e\x01r\x04\x07services\x06methods\x07payload\0\x08metadata\x0d\x04\0\x04cal\
-l\x03\0\x10\x01q\x03\x05reply\x01\0\0\x07forward\x01\x11\0\x04none\0\0\x04\0\x06\
-answer\x03\0\x12\x01r\x02\x04call\x11\x0bsynchronous\x7f\x04\0\x06effect\x03\0\x14\
-\x01q\x03\x04none\0\0\x06update\x01\x02\0\x06delete\0\0\x04\0\x0cstate-change\x03\
-\0\x16\x01q\x02\x08after-ms\x01w\0\x05at-ms\x01w\0\x04\0\x03due\x03\0\x18\x01kw\x01\
-r\x04\x03due\x19\x08every-ms\x1a\x06methods\x07payload\0\x04\0\x05timer\x03\0\x1b\
-\x01k\x1c\x01r\x02\x04names\x05timer\x1d\x04\0\x0ctimer-change\x03\0\x1e\x01p\x15\
-\x01p\x02\x01p\x1f\x01r\x05\x06answer\x13\x07effects\x20\x06events!\x0cstate-cha\
-nge\x17\x06timers\"\x04\0\x07outcome\x03\0#\x01r\x03\x04codey\x07messages\x07det\
-ails!\x04\0\x09rejection\x03\0%\x03\0\x1astead:function/types@0.1.0\x05\x01\x02\x03\
-\0\x01\x04call\x01B\x04\x02\x03\x02\x01\x02\x04\0\x04call\x03\0\0\x01@\x01\x04ca\
-ll\x01\x01\0\x04\0\x08together\x01\x02\x03\0\x1bstead:function/atomic@0.1.0\x05\x03\
-\x02\x03\0\x01\x06effect\x02\x03\0\x01\x09rejection\x02\x03\0\x01\x06answer\x01B\
-\x1a\x02\x03\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06ef\
-fect\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x04\x02\x03\x02\x01\x06\
-\x04\0\x06answer\x03\0\x06\x01p\x03\x01r\x02\x06answer\x07\x07effects\x08\x04\0\x08\
-response\x03\0\x09\x01q\x02\x09cancelled\0\0\x11deadline-exceeded\0\0\x04\0\x04g\
-one\x03\0\x0b\x01p}\x01k\x0d\x01j\x01\x0e\x01\x0c\x01@\0\0\x0f\x04\0\x07receive\x01\
-\x10\x01j\0\x01\x0c\x01@\x01\x08response\x0a\0\x11\x04\0\x04send\x01\x12\x01j\x01\
-\x0d\x01\x05\x01@\x01\x06target\x01\0\x13\x04\0\x04call\x01\x14\x01@\x01\x0cmill\
-isecondsw\0\x11\x04\0\x05sleep\x01\x15\x03\0\x1astead:function/calls@0.1.0\x05\x07\
-\x02\x03\0\x01\x0emetadata-entry\x01B\x0e\x02\x03\x02\x01\x08\x04\0\x0emetadata-\
-entry\x03\0\0\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x02\x01p\x01\x01p}\x01\
-ky\x01r\x05\x06methods\x03urls\x07headers\x04\x04body\x05\x0atimeout-ms\x06\x04\0\
-\x07request\x03\0\x07\x01r\x03\x06status{\x07headers\x04\x04body\x05\x04\0\x08re\
-sponse\x03\0\x09\x01j\x01\x0a\x01\x03\x01@\x01\x07request\x08\0\x0b\x04\0\x05fet\
-ch\x01\x0c\x03\0\x19stead:function/http@0.1.0\x05\x09\x01B\x03\x01@\x01\x04texts\
-\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\0\x03\0\x1bstead:function/o\
-utput@0.1.0\x05\x0a\x02\x03\0\x03\x04gone\x02\x03\0\x03\x08response\x01B(\x02\x03\
-\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x08\x04\0\x0emetadata-entry\
-\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x04\x02\x03\x02\x01\x0b\x04\
-\0\x04gone\x03\0\x06\x02\x03\x02\x01\x0c\x04\0\x08response\x03\0\x08\x01y\x04\0\x04\
-task\x03\0\x0a\x01p\x03\x01p}\x01r\x03\x06status{\x07headers\x0c\x04body\x0d\x04\
-\0\x0dhttp-response\x03\0\x0e\x01j\x01\x0d\x01\x05\x01j\0\x01\x07\x01k\x0d\x01j\x01\
-\x12\x01\x07\x01j\x01\x0f\x01\x05\x01j\x01\x12\x01\x05\x01q\x06\x06called\x01\x10\
-\0\x05slept\x01\x11\0\x08received\x01\x13\0\x04sent\x01\x11\0\x09responded\x01\x14\
-\0\x04read\x01\x15\0\x04\0\x08finished\x03\0\x16\x01j\x01\x0b\x01\x05\x01@\x01\x06\
-target\x01\0\x18\x04\0\x0astart-call\x01\x19\x01@\x01\x0cmillisecondsw\0\x18\x04\
-\0\x0bstart-sleep\x01\x1a\x01@\0\0\x18\x04\0\x0dstart-receive\x01\x1b\x01@\x01\x08\
-response\x09\0\x18\x04\0\x0astart-send\x01\x1c\x01@\x01\x04task\x0b\x01\0\x04\0\x06\
-cancel\x01\x1d\x01ky\x01o\x02\x0b\x17\x01k\x1f\x01@\x01\x0atimeout-ms\x1e\0\x20\x04\
-\0\x04wait\x01!\x03\0\x1astead:function/tasks@0.1.0\x05\x0d\x02\x03\0\x04\x07req\
-uest\x02\x03\0\x06\x04task\x01B\x0e\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\
-\0\x02\x03\x02\x01\x0e\x04\0\x07request\x03\0\x02\x02\x03\x02\x01\x0f\x04\0\x04t\
-ask\x03\0\x04\x01j\x01\x05\x01\x01\x01@\x01\x07request\x03\0\x06\x04\0\x0bstart-\
-fetch\x01\x07\x04\0\x0astart-open\x01\x07\x01@\x01\x04body\x05\0\x06\x04\0\x0ast\
-art-read\x01\x08\x01@\x01\x04body\x05\x01\0\x04\0\x05close\x01\x09\x03\0\x1dstea\
-d:function/requests@0.1.0\x05\x10\x01B\x04\x01j\0\x01s\x01@\x02\x04names\x05valu\
-es\0\0\x04\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dstead:function/\
-response@0.1.0\x05\x11\x01B\x03\x01j\x01s\x01s\x01@\x01\x04names\0\0\x04\0\x03ge\
-t\x01\x01\x03\0\x1cstead:function/secrets@0.1.0\x05\x12\x04\0Bstead:function/all\
--functions-with-all-of-its-exports-removed@0.1.0\x04\0\x0b3\x01\0-all-functions-\
-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
-wit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\x01\0\x04\0\x08together\x01\x02\x03\0\x1bstead:function/atomic@0.1.0\x05\x03\x01\
+B\x12\x01p}\x01r\x03\x02ids\x06methods\x0aattachment\0\x04\0\x0aconnection\x03\0\
+\x01\x01p\x02\x01@\0\0\x03\x04\0\x09list-open\x01\x04\x01k\x02\x01@\x01\x02ids\0\
+\x05\x04\0\x04find\x01\x06\x01@\x02\x02ids\x07payload\0\x01\0\x04\0\x04send\x01\x07\
+\x01ps\x01@\x03\x06methods\x07payload\0\x06except\x08\x01\0\x04\0\x09broadcast\x01\
+\x09\x01@\x02\x02ids\x0aattachment\0\x01\0\x04\0\x06attach\x01\x0a\x01@\x03\x02i\
+ds\x04codey\x06reasons\x01\0\x04\0\x05close\x01\x0b\x03\0\x20stead:function/conn\
+ections@0.1.0\x05\x04\x02\x03\0\x01\x06effect\x02\x03\0\x01\x09rejection\x02\x03\
+\0\x01\x06answer\x01B\x1a\x02\x03\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\
+\x01\x05\x04\0\x06effect\x03\0\x02\x02\x03\x02\x01\x06\x04\0\x09rejection\x03\0\x04\
+\x02\x03\x02\x01\x07\x04\0\x06answer\x03\0\x06\x01p\x03\x01r\x02\x06answer\x07\x07\
+effects\x08\x04\0\x08response\x03\0\x09\x01q\x02\x09cancelled\0\0\x11deadline-ex\
+ceeded\0\0\x04\0\x04gone\x03\0\x0b\x01p}\x01k\x0d\x01j\x01\x0e\x01\x0c\x01@\0\0\x0f\
+\x04\0\x07receive\x01\x10\x01j\0\x01\x0c\x01@\x01\x08response\x0a\0\x11\x04\0\x04\
+send\x01\x12\x01j\x01\x0d\x01\x05\x01@\x01\x06target\x01\0\x13\x04\0\x04call\x01\
+\x14\x01@\x01\x0cmillisecondsw\0\x11\x04\0\x05sleep\x01\x15\x03\0\x1astead:funct\
+ion/calls@0.1.0\x05\x08\x02\x03\0\x01\x0emetadata-entry\x01B\x0e\x02\x03\x02\x01\
+\x09\x04\0\x0emetadata-entry\x03\0\0\x02\x03\x02\x01\x06\x04\0\x09rejection\x03\0\
+\x02\x01p\x01\x01p}\x01ky\x01r\x05\x06methods\x03urls\x07headers\x04\x04body\x05\
+\x0atimeout-ms\x06\x04\0\x07request\x03\0\x07\x01r\x03\x06status{\x07headers\x04\
+\x04body\x05\x04\0\x08response\x03\0\x09\x01j\x01\x0a\x01\x03\x01@\x01\x07reques\
+t\x08\0\x0b\x04\0\x05fetch\x01\x0c\x03\0\x19stead:function/http@0.1.0\x05\x0a\x01\
+B\x03\x01@\x01\x04texts\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\0\x03\
+\0\x1bstead:function/output@0.1.0\x05\x0b\x02\x03\0\x04\x04gone\x02\x03\0\x04\x08\
+response\x01B(\x02\x03\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x09\x04\
+\0\x0emetadata-entry\x03\0\x02\x02\x03\x02\x01\x06\x04\0\x09rejection\x03\0\x04\x02\
+\x03\x02\x01\x0c\x04\0\x04gone\x03\0\x06\x02\x03\x02\x01\x0d\x04\0\x08response\x03\
+\0\x08\x01y\x04\0\x04task\x03\0\x0a\x01p\x03\x01p}\x01r\x03\x06status{\x07header\
+s\x0c\x04body\x0d\x04\0\x0dhttp-response\x03\0\x0e\x01j\x01\x0d\x01\x05\x01j\0\x01\
+\x07\x01k\x0d\x01j\x01\x12\x01\x07\x01j\x01\x0f\x01\x05\x01j\x01\x12\x01\x05\x01\
+q\x06\x06called\x01\x10\0\x05slept\x01\x11\0\x08received\x01\x13\0\x04sent\x01\x11\
+\0\x09responded\x01\x14\0\x04read\x01\x15\0\x04\0\x08finished\x03\0\x16\x01j\x01\
+\x0b\x01\x05\x01@\x01\x06target\x01\0\x18\x04\0\x0astart-call\x01\x19\x01@\x01\x0c\
+millisecondsw\0\x18\x04\0\x0bstart-sleep\x01\x1a\x01@\0\0\x18\x04\0\x0dstart-rec\
+eive\x01\x1b\x01@\x01\x08response\x09\0\x18\x04\0\x0astart-send\x01\x1c\x01@\x01\
+\x04task\x0b\x01\0\x04\0\x06cancel\x01\x1d\x01ky\x01o\x02\x0b\x17\x01k\x1f\x01@\x01\
+\x0atimeout-ms\x1e\0\x20\x04\0\x04wait\x01!\x03\0\x1astead:function/tasks@0.1.0\x05\
+\x0e\x02\x03\0\x05\x07request\x02\x03\0\x07\x04task\x01B\x0e\x02\x03\x02\x01\x06\
+\x04\0\x09rejection\x03\0\0\x02\x03\x02\x01\x0f\x04\0\x07request\x03\0\x02\x02\x03\
+\x02\x01\x10\x04\0\x04task\x03\0\x04\x01j\x01\x05\x01\x01\x01@\x01\x07request\x03\
+\0\x06\x04\0\x0bstart-fetch\x01\x07\x04\0\x0astart-open\x01\x07\x01@\x01\x04body\
+\x05\0\x06\x04\0\x0astart-read\x01\x08\x01@\x01\x04body\x05\x01\0\x04\0\x05close\
+\x01\x09\x03\0\x1dstead:function/requests@0.1.0\x05\x11\x01B\x04\x01j\0\x01s\x01\
+@\x02\x04names\x05values\0\0\x04\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\
+\0\x1dstead:function/response@0.1.0\x05\x12\x01B\x06\x01j\x01s\x01s\x01@\x01\x04\
+names\0\0\x04\0\x03get\x01\x01\x01ps\x01@\0\0\x02\x04\0\x05names\x01\x03\x03\0\x1c\
+stead:function/secrets@0.1.0\x05\x13\x01B\x0d\x02\x03\x02\x01\x06\x04\0\x09rejec\
+tion\x03\0\0\x02\x03\x02\x01\x0f\x04\0\x07request\x03\0\x02\x02\x03\x02\x01\x10\x04\
+\0\x04task\x03\0\x04\x01j\x01\x05\x01\x01\x01@\x01\x07request\x03\0\x06\x04\0\x0c\
+start-upload\x01\x07\x01p}\x01k\x08\x01@\x02\x06upload\x05\x05piece\x09\0\x06\x04\
+\0\x0bstart-write\x01\x0a\x03\0\x1cstead:function/uploads@0.1.0\x05\x14\x04\0Bst\
+ead:function/all-functions-with-all-of-its-exports-removed@0.1.0\x04\0\x0b3\x01\0\
+-all-functions-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cpr\
+ocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -127,6 +127,7 @@ pub mod stead {
                 /// - `body-max-bytes` (default 16 MiB) for a request's body.
                 /// - `timeout-ms` (1 to 600000, default 30000) until the head of the response, and for work after its end.
                 /// - `cross-site-forms` (`true` or `false`), to take forms that pages of other origins post.
+                /// - `user-claim`, the claim that tells apart the users on whose behalf it calls.
                 /// - `needs` and `limit`: the options `stead.needs` and `stead.limit` as JSON.
                 pub settings: _rt::Vec<Setting>,
             }
@@ -370,7 +371,7 @@ pub mod stead {
             ///   the command fails with FAILED_PRECONDITION and changes nothing.
             #[derive(Clone)]
             pub struct TimerChange {
-                /// 1 to 256 bytes, or empty for an order.
+                /// 1 to 256 bytes, or empty for an order. Names that begin with `stead.connection/` belong to the host.
                 pub name: _rt::String,
                 /// None cancels it.
                 pub timer: Option<Timer>,
@@ -554,6 +555,383 @@ pub mod stead {
                         len3,
                         result7,
                         len7,
+                    );
+                }
+            }
+        }
+        /// The connections of the event-sourced or value entity whose `handle` runs. Elsewhere a call is a trap. An older
+        /// host refuses a module that imports this interface, as with `atomic`.
+        ///
+        /// A method of such an entity whose request and response are streams is a connection. Each of its turns is a command
+        /// of that method, with the caller's claims, the connection's id in the metadata `stead-connection`, and one of these
+        /// in `stead-stream-turn`:
+        ///
+        /// - `opened`: the payload is the first message, which names the entity. The connection is listed already.
+        /// - `message`: the payload is a later message.
+        /// - `closed`: the payload is empty, and the connection is no longer listed. Each accepted opening has one such turn,
+        ///   unless the entity is deleted first.
+        ///
+        /// A reply goes to the turn's connection, after the messages that the turn has sent. The answer `none` sends nothing,
+        /// and a forward is a crash. A rejection or a crash ends the connection with that status.
+        ///
+        /// The calls below take effect in their order when the command's write is durable, and not at all if the command is
+        /// rejected. A call for a connection that is not open does nothing. A command fails with RESOURCE_EXHAUSTED, and stores
+        /// nothing, if it makes more than 10,000 of them, sends more than 4 MiB, or attaches more than 2 KiB to a connection.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod connections {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[derive(Clone)]
+            pub struct Connection {
+                /// Unique for ever. It is no secret.
+                pub id: _rt::String,
+                /// The method's name within its service.
+                pub method: _rt::String,
+                /// Empty until something is attached.
+                pub attachment: _rt::Vec<u8>,
+            }
+            impl ::core::fmt::Debug for Connection {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Connection")
+                        .field("id", &self.id)
+                        .field("method", &self.method)
+                        .field("attachment", &self.attachment)
+                        .finish()
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The open connections, oldest first, with the changes of the running command.
+            #[allow(async_fn_in_trait)]
+            pub fn list_open() -> _rt::Vec<Connection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "list-open"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = *ptr0.add(0).cast::<*mut u8>();
+                    let l3 = *ptr0
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let base13 = l2;
+                    let len13 = l3;
+                    let mut result13 = _rt::Vec::with_capacity(len13);
+                    for i in 0..len13 {
+                        let base = base13
+                            .add(i * (6 * ::core::mem::size_of::<*const u8>()));
+                        let e13 = {
+                            let l4 = *base.add(0).cast::<*mut u8>();
+                            let l5 = *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>();
+                            let len6 = l5;
+                            let bytes6 = _rt::Vec::from_raw_parts(l4.cast(), len6, len6);
+                            let l7 = *base
+                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>();
+                            let l8 = *base
+                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>();
+                            let len9 = l8;
+                            let bytes9 = _rt::Vec::from_raw_parts(l7.cast(), len9, len9);
+                            let l10 = *base
+                                .add(4 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>();
+                            let l11 = *base
+                                .add(5 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>();
+                            let len12 = l11;
+                            Connection {
+                                id: _rt::string_lift(bytes6),
+                                method: _rt::string_lift(bytes9),
+                                attachment: <_ as From<
+                                    _rt::Vec<_>,
+                                >>::from(_rt::Vec::from_raw_parts(l10.cast(), len12, len12)),
+                            }
+                        };
+                        result13.push(e13);
+                    }
+                    _rt::cabi_dealloc(
+                        base13,
+                        len13 * (6 * ::core::mem::size_of::<*const u8>()),
+                        ::core::mem::size_of::<*const u8>(),
+                    );
+                    let result14 = result13;
+                    result14
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// An open connection, or the one whose turn this is.
+            #[allow(async_fn_in_trait)]
+            pub fn find(id: &str) -> Option<Connection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 7 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 7
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = id;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "find"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: *mut u8, _: usize, _: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result13 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l5 = *ptr1
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len6 = l5;
+                                let bytes6 = _rt::Vec::from_raw_parts(
+                                    l4.cast(),
+                                    len6,
+                                    len6,
+                                );
+                                let l7 = *ptr1
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l8 = *ptr1
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len9 = l8;
+                                let bytes9 = _rt::Vec::from_raw_parts(
+                                    l7.cast(),
+                                    len9,
+                                    len9,
+                                );
+                                let l10 = *ptr1
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l11 = *ptr1
+                                    .add(6 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len12 = l11;
+                                Connection {
+                                    id: _rt::string_lift(bytes6),
+                                    method: _rt::string_lift(bytes9),
+                                    attachment: <_ as From<
+                                        _rt::Vec<_>,
+                                    >>::from(_rt::Vec::from_raw_parts(l10.cast(), len12, len12)),
+                                }
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result13
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Sends a response of the connection's method, in protobuf's binary encoding. It is not stored.
+            #[allow(async_fn_in_trait)]
+            pub fn send(id: &str, payload: &[u8]) -> () {
+                unsafe {
+                    let vec0 = id;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = payload;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "send"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1.cast_mut(), len1);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The same for all open connections of a method.
+            #[allow(async_fn_in_trait)]
+            pub fn broadcast(
+                method: &str,
+                payload: &[u8],
+                except: &[_rt::String],
+            ) -> () {
+                unsafe {
+                    let vec0 = method;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = payload;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec3 = except;
+                    let len3 = vec3.len();
+                    let layout3 = _rt::alloc::Layout::from_size_align(
+                            vec3.len() * (2 * ::core::mem::size_of::<*const u8>()),
+                            ::core::mem::size_of::<*const u8>(),
+                        )
+                        .unwrap();
+                    let (result3, _cleanup3) = wit_bindgen::rt::Cleanup::new(layout3);
+                    for (i, e) in vec3.into_iter().enumerate() {
+                        let base = result3
+                            .add(i * (2 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            let vec2 = e;
+                            let ptr2 = vec2.as_ptr().cast::<u8>();
+                            let len2 = vec2.len();
+                            *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len2;
+                            *base.add(0).cast::<*mut u8>() = ptr2.cast_mut();
+                        }
+                    }
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "broadcast"]
+                        fn wit_import4(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import4(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import4(
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        result3,
+                        len3,
+                    );
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Replaces the attachment. It is stored until the connection's close, so a change costs a write.
+            #[allow(async_fn_in_trait)]
+            pub fn attach(id: &str, attachment: &[u8]) -> () {
+                unsafe {
+                    let vec0 = id;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = attachment;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "attach"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1.cast_mut(), len1);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Ends a connection behind the messages that it was sent, with a gRPC status code. 0 is a normal end.
+            #[allow(async_fn_in_trait)]
+            pub fn close(id: &str, code: u32, reason: &str) -> () {
+                unsafe {
+                    let vec0 = id;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = reason;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/connections@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "close"]
+                        fn wit_import2(
+                            _: *mut u8,
+                            _: usize,
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(
+                        ptr0.cast_mut(),
+                        len0,
+                        _rt::as_i32(&code),
+                        ptr1.cast_mut(),
+                        len1,
                     );
                 }
             }
@@ -2607,6 +2985,15 @@ mod _rt {
             unsafe { String::from_utf8_unchecked(bytes) }
         }
     }
+    pub unsafe fn cabi_dealloc(ptr: *mut u8, size: usize, align: usize) {
+        if size == 0 {
+            return;
+        }
+        unsafe {
+            let layout = alloc::Layout::from_size_align_unchecked(size, align);
+            alloc::dealloc(ptr, layout);
+        }
+    }
     pub unsafe fn invalid_enum_discriminant<T>() -> T {
         if cfg!(debug_assertions) {
             panic!("invalid enum discriminant")
@@ -2671,15 +3058,6 @@ mod _rt {
         #[inline]
         fn as_i32(self) -> i32 {
             self as i32
-        }
-    }
-    pub unsafe fn cabi_dealloc(ptr: *mut u8, size: usize, align: usize) {
-        if size == 0 {
-            return;
-        }
-        unsafe {
-            let layout = alloc::Layout::from_size_align_unchecked(size, align);
-            alloc::dealloc(ptr, layout);
         }
     }
     use core::fmt;
@@ -2817,10 +3195,10 @@ macro_rules! __export_function_impl {
         =
         "component-type:wit-bindgen:0.60.0:stead:function@0.1.0:function:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 1696] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 1964] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xa1\x0c\x01A\x02\x01\
-A\x12\x01B'\x01p}\x01r\x02\x09type-names\x04data\0\x04\0\x07message\x03\0\x01\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xad\x0e\x01A\x02\x01\
+A\x14\x01B'\x01p}\x01r\x02\x09type-names\x04data\0\x04\0\x07message\x03\0\x01\x01\
 r\x02\x04names\x05values\x04\0\x0emetadata-entry\x03\0\x03\x01r\x02\x04names\x05\
 values\x04\0\x07setting\x03\0\x05\x01p\x06\x01r\x06\x07services\x04kinds\x0cjour\
 nal-names\x0esnapshot-everyy\x12passivate-after-msy\x08settings\x07\x04\0\x0bent\
@@ -2838,25 +3216,32 @@ after-ms\x01w\0\x05at-ms\x01w\0\x04\0\x03due\x03\0\x18\x01kw\x01r\x04\x03due\x19
 \x04\0\x07outcome\x03\0#\x01r\x03\x04codey\x07messages\x07details!\x04\0\x09reje\
 ction\x03\0%\x03\0\x1astead:function/types@0.1.0\x05\0\x02\x03\0\0\x04call\x01B\x04\
 \x02\x03\x02\x01\x01\x04\0\x04call\x03\0\0\x01@\x01\x04call\x01\x01\0\x04\0\x08t\
-ogether\x01\x02\x03\0\x1bstead:function/atomic@0.1.0\x05\x02\x01B\x03\x01@\x01\x04\
-texts\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\0\x03\0\x1bstead:funct\
-ion/output@0.1.0\x05\x03\x01B\x04\x01j\0\x01s\x01@\x02\x04names\x05values\0\0\x04\
-\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dstead:function/response@0\
-.1.0\x05\x04\x02\x03\0\0\x0bdescription\x01B\x04\x02\x03\x02\x01\x05\x04\0\x0bde\
-scription\x03\0\0\x01@\0\0\x01\x04\0\x08describe\x01\x02\x04\0\x1estead:function\
-/discovery@0.1.0\x05\x06\x02\x03\0\0\x07command\x02\x03\0\0\x07message\x02\x03\0\
-\0\x07outcome\x02\x03\0\0\x09rejection\x01B\x19\x02\x03\x02\x01\x07\x04\0\x07com\
-mand\x03\0\0\x02\x03\x02\x01\x08\x04\0\x07message\x03\0\x02\x02\x03\x02\x01\x09\x04\
-\0\x07outcome\x03\0\x04\x02\x03\x02\x01\x0a\x04\0\x09rejection\x03\0\x06\x04\0\x08\
-instance\x03\x01\x01i\x08\x01@\x02\x0bentity-types\x09entity-ids\0\x09\x04\0\x15\
-[constructor]instance\x01\x0a\x01h\x08\x01j\0\x01s\x01@\x02\x04self\x0b\x05state\
-\x03\0\x0c\x04\0\x18[method]instance.restore\x01\x0d\x01p\x03\x01@\x02\x04self\x0b\
-\x06events\x0e\0\x0c\x04\0\x16[method]instance.apply\x01\x0f\x01j\x01\x05\x01\x07\
-\x01@\x02\x04self\x0b\x07command\x01\0\x10\x04\0\x17[method]instance.handle\x01\x11\
-\x01k\x03\x01@\x01\x04self\x0b\0\x12\x04\0\x19[method]instance.snapshot\x01\x13\x04\
-\0\x1bstead:function/entity@0.1.0\x05\x0b\x04\0\x1dstead:function/function@0.1.0\
-\x04\0\x0b\x0e\x01\0\x08function\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
-\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+ogether\x01\x02\x03\0\x1bstead:function/atomic@0.1.0\x05\x02\x01B\x12\x01p}\x01r\
+\x03\x02ids\x06methods\x0aattachment\0\x04\0\x0aconnection\x03\0\x01\x01p\x02\x01\
+@\0\0\x03\x04\0\x09list-open\x01\x04\x01k\x02\x01@\x01\x02ids\0\x05\x04\0\x04fin\
+d\x01\x06\x01@\x02\x02ids\x07payload\0\x01\0\x04\0\x04send\x01\x07\x01ps\x01@\x03\
+\x06methods\x07payload\0\x06except\x08\x01\0\x04\0\x09broadcast\x01\x09\x01@\x02\
+\x02ids\x0aattachment\0\x01\0\x04\0\x06attach\x01\x0a\x01@\x03\x02ids\x04codey\x06\
+reasons\x01\0\x04\0\x05close\x01\x0b\x03\0\x20stead:function/connections@0.1.0\x05\
+\x03\x01B\x03\x01@\x01\x04texts\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\
+\0\x03\0\x1bstead:function/output@0.1.0\x05\x04\x01B\x04\x01j\0\x01s\x01@\x02\x04\
+names\x05values\0\0\x04\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dst\
+ead:function/response@0.1.0\x05\x05\x02\x03\0\0\x0bdescription\x01B\x04\x02\x03\x02\
+\x01\x06\x04\0\x0bdescription\x03\0\0\x01@\0\0\x01\x04\0\x08describe\x01\x02\x04\
+\0\x1estead:function/discovery@0.1.0\x05\x07\x02\x03\0\0\x07command\x02\x03\0\0\x07\
+message\x02\x03\0\0\x07outcome\x02\x03\0\0\x09rejection\x01B\x19\x02\x03\x02\x01\
+\x08\x04\0\x07command\x03\0\0\x02\x03\x02\x01\x09\x04\0\x07message\x03\0\x02\x02\
+\x03\x02\x01\x0a\x04\0\x07outcome\x03\0\x04\x02\x03\x02\x01\x0b\x04\0\x09rejecti\
+on\x03\0\x06\x04\0\x08instance\x03\x01\x01i\x08\x01@\x02\x0bentity-types\x09enti\
+ty-ids\0\x09\x04\0\x15[constructor]instance\x01\x0a\x01h\x08\x01j\0\x01s\x01@\x02\
+\x04self\x0b\x05state\x03\0\x0c\x04\0\x18[method]instance.restore\x01\x0d\x01p\x03\
+\x01@\x02\x04self\x0b\x06events\x0e\0\x0c\x04\0\x16[method]instance.apply\x01\x0f\
+\x01j\x01\x05\x01\x07\x01@\x02\x04self\x0b\x07command\x01\0\x10\x04\0\x17[method\
+]instance.handle\x01\x11\x01k\x03\x01@\x01\x04self\x0b\0\x12\x04\0\x19[method]in\
+stance.snapshot\x01\x13\x04\0\x1bstead:function/entity@0.1.0\x05\x0c\x04\0\x1dst\
+ead:function/function@0.1.0\x04\0\x0b\x0e\x01\0\x08function\x03\0\0\0G\x09produc\
+ers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060\
+.60.0";
         };
     };
 }
@@ -2869,9 +3254,9 @@ pub use __export_function_impl as __export_function;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1234] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb3\x08\x01A\x02\x01\
-A\x09\x01B'\x01p}\x01r\x02\x09type-names\x04data\0\x04\0\x07message\x03\0\x01\x01\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1502] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xbf\x0a\x01A\x02\x01\
+A\x0b\x01B'\x01p}\x01r\x02\x09type-names\x04data\0\x04\0\x07message\x03\0\x01\x01\
 r\x02\x04names\x05values\x04\0\x0emetadata-entry\x03\0\x03\x01r\x02\x04names\x05\
 values\x04\0\x07setting\x03\0\x05\x01p\x06\x01r\x06\x07services\x04kinds\x0cjour\
 nal-names\x0esnapshot-everyy\x12passivate-after-msy\x08settings\x07\x04\0\x0bent\
@@ -2889,14 +3274,20 @@ after-ms\x01w\0\x05at-ms\x01w\0\x04\0\x03due\x03\0\x18\x01kw\x01r\x04\x03due\x19
 \x04\0\x07outcome\x03\0#\x01r\x03\x04codey\x07messages\x07details!\x04\0\x09reje\
 ction\x03\0%\x03\0\x1astead:function/types@0.1.0\x05\0\x02\x03\0\0\x04call\x01B\x04\
 \x02\x03\x02\x01\x01\x04\0\x04call\x03\0\0\x01@\x01\x04call\x01\x01\0\x04\0\x08t\
-ogether\x01\x02\x03\0\x1bstead:function/atomic@0.1.0\x05\x02\x01B\x03\x01@\x01\x04\
-texts\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\0\x03\0\x1bstead:funct\
-ion/output@0.1.0\x05\x03\x01B\x04\x01j\0\x01s\x01@\x02\x04names\x05values\0\0\x04\
-\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dstead:function/response@0\
-.1.0\x05\x04\x04\0=stead:function/function-with-all-of-its-exports-removed@0.1.0\
-\x04\0\x0b.\x01\0(function-with-all-of-its-exports-removed\x03\0\0\0G\x09produce\
-rs\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.\
-60.0";
+ogether\x01\x02\x03\0\x1bstead:function/atomic@0.1.0\x05\x02\x01B\x12\x01p}\x01r\
+\x03\x02ids\x06methods\x0aattachment\0\x04\0\x0aconnection\x03\0\x01\x01p\x02\x01\
+@\0\0\x03\x04\0\x09list-open\x01\x04\x01k\x02\x01@\x01\x02ids\0\x05\x04\0\x04fin\
+d\x01\x06\x01@\x02\x02ids\x07payload\0\x01\0\x04\0\x04send\x01\x07\x01ps\x01@\x03\
+\x06methods\x07payload\0\x06except\x08\x01\0\x04\0\x09broadcast\x01\x09\x01@\x02\
+\x02ids\x0aattachment\0\x01\0\x04\0\x06attach\x01\x0a\x01@\x03\x02ids\x04codey\x06\
+reasons\x01\0\x04\0\x05close\x01\x0b\x03\0\x20stead:function/connections@0.1.0\x05\
+\x03\x01B\x03\x01@\x01\x04texts\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\
+\0\x03\0\x1bstead:function/output@0.1.0\x05\x04\x01B\x04\x01j\0\x01s\x01@\x02\x04\
+names\x05values\0\0\x04\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dst\
+ead:function/response@0.1.0\x05\x05\x04\0=stead:function/function-with-all-of-it\
+s-exports-removed@0.1.0\x04\0\x0b.\x01\0(function-with-all-of-its-exports-remove\
+d\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10\
+wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {
