@@ -4,6 +4,7 @@ import { type Call, targetOf } from "../call.js";
 import type { Effect, RejectionRecord, Target } from "../contract.js";
 import type { Registered } from "../functions.js";
 import { TICKET } from "../platform/http/hand-over.js";
+import type { HttpContext } from "../platform/http/context.js";
 import { functionsOf } from "../platform/http/handler.js";
 import type { App } from "../platform/http/respond.js";
 import { httpStatusOf } from "../platform/http/status.js";
@@ -18,8 +19,8 @@ import { StubbedScenario } from "./actions.js";
 const BODY_MAX_BYTES_DEFAULT = 16 * 1024 * 1024;
 
 /** An app, or the result of `http`, with stand-ins for the functions that it calls. Of the options of `http`, only `bodyMaxBytes` applies. */
-export function httpScenario(app: App | Registered): HttpScenario {
-  return new HttpScenario(functionsOf(app)[0]!);
+export function httpScenario<Env = HttpContext>(app: App<Env> | Registered): HttpScenario {
+  return new HttpScenario(functionsOf(app as App | Registered)[0]!);
 }
 
 interface HandOver {
