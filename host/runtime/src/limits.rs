@@ -1,6 +1,7 @@
 //! The limits of this crate. A name ends with its unit.
 
 mod atomic;
+mod connections;
 mod consumers;
 mod documents;
 mod effects;
@@ -17,6 +18,7 @@ mod timers;
 use std::time::Duration;
 
 pub use atomic::*;
+pub use connections::*;
 pub use consumers::*;
 pub use documents::*;
 pub use effects::*;
