@@ -125,7 +125,7 @@ impl ChangeWatchers {
     /// Counts a change of an entity that is on its way to the store. Who reads the entity now sees it,
     /// and waits until it is stored.
     pub(crate) fn written(&self, write: &EntityWrite) {
-        if self.count() > 0 && !write.events.is_empty() {
+        if self.count() > 0 && write.changes_reads() {
             self.tell(&write.address);
         }
     }

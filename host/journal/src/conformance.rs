@@ -312,6 +312,7 @@ conformance! {
         puts_a_timer_off_unless_it_was_set_again
         keeps_everything_of_a_timer
         finds_timers_that_are_put_off
+        reads_connections_apart_from_timers
         lists_timers_of_all_entities_in_order
     }
     retention {

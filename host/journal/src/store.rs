@@ -56,8 +56,8 @@ pub use shard_write::{ShardChange, ShardWrite};
 pub use shards::ShardStore;
 pub use stead_common::Fence;
 pub use timers::{
-    DueTimer, StoredTimer, TimerCalendar, TimerOrigin, TimerRow, TimerStore, TimerToken,
-    TimerUpdate,
+    CONNECTION_DUE_MS, CONNECTION_ROW, DueTimer, StoredTimer, TimerCalendar, TimerOrigin, TimerRow,
+    TimerStore, TimerToken, TimerUpdate,
 };
 pub(crate) use usage::UsageField;
 pub use usage::{JournalUsage, StoreUsage, UsageStore};

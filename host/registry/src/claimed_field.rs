@@ -8,13 +8,13 @@ use std::hash::{Hash, Hasher};
 
 use prost_reflect::{FieldDescriptor, Kind, MethodDescriptor};
 
-use crate::key::KeyReader;
+use crate::key::{KeyReader, key_paths};
 use crate::wire;
 
 #[derive(Clone, Debug)]
 pub struct ClaimedField {
     /// Of the fields that lead to it, and its own.
-    numbers: Vec<u32>,
+    pub(crate) numbers: Vec<u32>,
     kind: Kind,
     reader: KeyReader,
 }
@@ -22,7 +22,9 @@ pub struct ClaimedField {
 impl ClaimedField {
     /// `name` has dots between nested fields. The error is half a sentence for the author of the service.
     pub fn new(method: &MethodDescriptor, name: &str) -> Result<Self, String> {
-        if method.is_client_streaming() {
+        let may_be_connection =
+            || method.is_server_streaming() && !key_paths(&method.input()).is_empty();
+        if method.is_client_streaming() && !may_be_connection() {
             return Err("its request streams".into());
         }
         let mut path: Vec<FieldDescriptor> = Vec::new();

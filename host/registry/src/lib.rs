@@ -9,6 +9,7 @@ mod claimed_field;
 mod client_limit;
 pub mod comments;
 pub mod compatibility;
+mod connection_method;
 pub mod declarations;
 pub mod deploy;
 mod describe;

@@ -11,6 +11,7 @@ use prost_reflect::{DescriptorPool, MethodDescriptor};
 
 use crate::access::Access;
 use crate::canary::Canary;
+use crate::connection_method::LastingFields;
 use crate::consume::Consume;
 use crate::edge_options::EdgeOptions;
 use crate::function_kind::Kind;
@@ -200,6 +201,15 @@ impl Service {
         self.methods.values().filter_map(|method| method.publish()).chain(self.publish())
     }
 
+    pub fn has_connections(&self) -> bool {
+        self.methods.values().any(|method| method.is_connection())
+    }
+
+    /// The method of this name, if it is a connection.
+    pub fn connection(&self, method: &str) -> Option<&Arc<Method>> {
+        self.methods.get(method).filter(|method| method.is_connection())
+    }
+
     pub fn has_durable_streams(&self) -> bool {
         self.methods.values().any(|method| method.is_durable_stream())
     }
@@ -277,6 +287,8 @@ pub(crate) enum ResponseMode {
     Live { answered_by: Arc<str> },
     /// Its answer streams, and a replicated entity has a handler for it.
     StreamedCommand,
+    /// Both ways stream, and each message is a command of an entity.
+    Connection(LastingFields),
     /// The reply is a `stead.stream.v1.Stream`. `grants_journal`: one of its routes lets clients read the journal.
     DurableStream { grants_journal: bool },
     /// The host responds once the workflow has ended.
@@ -300,6 +312,16 @@ impl Method {
 
     pub fn is_streamed_command(&self) -> bool {
         matches!(self.responds, ResponseMode::StreamedCommand)
+    }
+
+    pub fn is_connection(&self) -> bool {
+        matches!(self.responds, ResponseMode::Connection(_))
+    }
+
+    /// The fields of a connection's first message that go before each later one.
+    pub fn lasting_fields(&self, first: &[u8]) -> Vec<u8> {
+        let ResponseMode::Connection(fields) = &self.responds else { return Vec::new() };
+        fields.take_from(first)
     }
 
     pub fn is_durable_stream(&self) -> bool {

@@ -9,6 +9,7 @@ use prost_reflect::{DynamicMessage, MethodDescriptor};
 use sha2::{Digest as _, Sha256};
 
 use crate::claimed_field::ClaimedField;
+use crate::connection_method::is_connection;
 use crate::limits::{RATE_PERIOD_MAX, RATE_PERIOD_MIN, RATES_PER_LIMIT_MAX};
 use crate::{Kind, descriptor, wire};
 use stead_common::text;
@@ -100,6 +101,10 @@ impl MethodLimit {
                 "{which} cannot have a (stead.limit) with a rate or concurrency; remove it, or declare it on an action that calls the function"
             ));
         }
+        if kind == Kind::Action && method.is_client_streaming() && !option.by.is_empty() {
+            let by = &option.by;
+            return Err(format!("in {written}, by cannot be {by:?}, because its request streams"));
+        }
         Self::new(method, name, option).map(Some).map_err(|fault| format!("in {written}, {fault}"))
     }
 
@@ -151,6 +156,7 @@ fn uncountable(method: &MethodDescriptor, kind: Kind, is_document: bool) -> Opti
     match kind {
         Kind::Action => None,
         Kind::View => Some("a method of a view"),
+        _ if is_connection(method, Some(kind)) => None,
         _ if streams => Some("a stream of an entity"),
         _ if descriptor::is_cacheable(method) => Some("a (stead.cacheable) method"),
         _ if descriptor::is_until_ended(method) => Some("a (stead.until_ended) method"),

@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use crate::access::Access;
+use crate::connection_method::fault_of_action;
 use crate::descriptor;
 use crate::error::DeployError;
 use crate::http_handler;
@@ -102,6 +103,10 @@ impl LoadedModule {
         let described =
             services.filter_map(|it| self.module.pool.get_service_by_name(it.name.as_str()));
         let faults = described.flat_map(|service| Access::faults(&service));
+        let methods = self.services.iter().flat_map(|service| service.methods.values());
+        let others = methods.filter(|method| !method.is_connection());
+        let faults = faults
+            .chain(others.filter_map(|method| fault_of_action(&method.descriptor, &method.access)));
         DeployError::if_any(faults.take(FAULTS_TOLD_MAX).collect())
     }
 }

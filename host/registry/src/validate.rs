@@ -12,6 +12,7 @@ use std::time::Duration;
 use prost_reflect::{DescriptorPool, MethodDescriptor, ServiceDescriptor};
 
 use crate::access::Access;
+use crate::connection_method::{self, LastingFields};
 use crate::consume::Consume;
 use crate::descriptor;
 use crate::document_method::{AWARENESS_JOURNAL, DocumentMethod};
@@ -376,8 +377,12 @@ fn check_method(
             .to_owned());
     }
     let mut answered_by = None;
+    let is_connection = connection_method::is_connection(&descriptor, kind);
     if has_entities && descriptor.is_client_streaming() {
-        add("its request streams, which an entity cannot take; make it unary".to_owned());
+        if !is_connection {
+            add("its request streams, which only an event-sourced or value entity takes, and only if the \
+                 response streams too; make it such a connection, or unary".to_owned());
+        }
     } else if has_entities && descriptor.is_server_streaming() && !is_streamed_command {
         let answering = live_method::answered_by(&descriptor).and_then(|answering| {
             Access::check_live(&descriptor, &answering)?;
@@ -392,7 +397,7 @@ fn check_method(
     }
     match descriptor::try_http_rule(&descriptor) {
         Ok(None) => {}
-        Ok(Some(_)) if descriptor.is_client_streaming() => {
+        Ok(Some(_)) if descriptor.is_client_streaming() && !is_connection => {
             add("its request streams, which HTTP/JSON cannot carry; take its google.api.http away"
                 .to_owned())
         }
@@ -460,6 +465,9 @@ fn check_method(
     // A method that claims two of these has a fault.
     let responds = if let Some(answered_by) = answered_by {
         ResponseMode::Live { answered_by }
+    } else if is_connection {
+        let limited_by = limit.as_ref().map(|limit| limit.declared.by.as_str());
+        ResponseMode::Connection(LastingFields::of(&descriptor, limited_by))
     } else if is_streamed_command {
         ResponseMode::StreamedCommand
     } else if is_durable_stream {

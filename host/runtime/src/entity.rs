@@ -39,6 +39,8 @@ mod receipts;
 
 pub(crate) mod store_errors;
 
+pub(crate) mod connections;
+
 pub mod endings;
 mod instance;
 mod known_keys;

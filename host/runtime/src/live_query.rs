@@ -6,10 +6,17 @@
 //! sent what it has. Slow callers skip to the newest answer.
 //!
 //! After a deploy has changed the fields of a response, the JSON of an open stream keeps the fields that it began with.
+//!
+//! Connections to entities share the encodings and the bounds of live methods. But they skip nothing, so each has an inbox,
+//! which the node's listener for the entity fills. `entity/connections.rs` describes the whole way.
 
 mod answer;
 mod broadcast;
 mod caller;
+mod connection;
+mod connection_caller;
+mod inbox;
+mod listener;
 mod publisher;
 mod query;
 mod renewal;
@@ -22,11 +29,14 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::consumer::Views;
 use crate::limits;
 use crate::live_query::answer::AnswerRoom;
+use crate::live_query::connection::HeldConnections;
+use crate::live_query::listener::ListenerContext;
 use crate::live_query::publisher::Publisher;
 use crate::live_query::query::LiveQuery;
 use crate::request::{AnswerId, Consistency, LiveRead, Request};
@@ -37,6 +47,7 @@ use stead_registry::{Access, Kind, Method, Registry, Service};
 
 pub use answer::LiveAnswer;
 pub use caller::LiveCaller;
+pub use connection::{ConnectionReceiver, ConnectionSender};
 
 /// The live queries of this node's callers. Cheap to clone.
 #[derive(Clone)]
@@ -54,6 +65,7 @@ struct Inner {
     /// Counts the large requests of each service, and its large answers until the last caller has sent them.
     answers: Arc<FairBudget>,
     callers: Arc<FairBudget>,
+    connections: Arc<HeldConnections>,
     is_stopping: AtomicBool,
 }
 
@@ -80,6 +92,14 @@ impl LiveQueries {
         metrics: Metrics,
         every: Duration,
     ) -> Self {
+        let answers = Arc::new(FairBudget::new(limits::LIVE_ANSWERS_BYTES_MAX));
+        let callers = Arc::new(FairBudget::new(limits::LIVE_CALLERS_MAX));
+        let context = ListenerContext::new(
+            registry.clone(),
+            router.clone(),
+            metrics.clone(),
+            answers.clone(),
+        );
         Self(Arc::new(Inner {
             registry,
             router,
@@ -88,8 +108,9 @@ impl LiveQueries {
             every,
             publisher: Publisher::start(every.min(limits::LIVE_SEND_EVERY_MAX)),
             queries: Mutex::default(),
-            answers: Arc::new(FairBudget::new(limits::LIVE_ANSWERS_BYTES_MAX)),
-            callers: Arc::new(FairBudget::new(limits::LIVE_CALLERS_MAX)),
+            connections: Arc::new(HeldConnections::new(context, callers.clone())),
+            answers,
+            callers,
             is_stopping: AtomicBool::new(false),
         }))
     }
@@ -131,9 +152,20 @@ impl LiveQueries {
         }
     }
 
+    /// Opens a connection to an entity with the request as its first message, whose access the caller has checked. Later
+    /// messages are checked here, with `checks_tokens`. Returns once the opening is durable. The future may be dropped.
+    pub fn connect(
+        &self,
+        request: Request,
+        checks_tokens: bool,
+    ) -> BoxFuture<'static, Result<(ConnectionSender, ConnectionReceiver), Status>> {
+        Box::pin(self.0.connections.clone().open(request, checks_tokens))
+    }
+
     /// Ends all streams, with an error after which clients try again, at another node or later.
     pub fn stop(&self) {
         self.0.is_stopping.store(true, Ordering::SeqCst);
+        self.0.connections.stop();
         let queries: Vec<_> = self.0.queries.lock().values().filter_map(Weak::upgrade).collect();
         for query in queries {
             query.answers.send(Err(stopping()));

@@ -1,5 +1,6 @@
 //! A call of a function on its way in, for every kind of function and every caller.
 
+mod connection_turn;
 mod write_token;
 
 use std::fmt;
@@ -24,6 +25,7 @@ use stead_registry::output::OutputEntry;
 use stead_registry::{Kind, Live, Method, Service};
 use stead_wasm::{AnswerMetadata, Call, Command};
 
+pub(crate) use connection_turn::{ConnectionTurn, STREAM_TURN};
 pub use write_token::{KnownWrites, WRITE_TOKEN, WriteToken, WrittenEntity};
 
 #[derive(Clone)]

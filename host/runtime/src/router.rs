@@ -18,6 +18,7 @@ mod contact;
 mod erased;
 mod limited;
 mod link;
+mod listening;
 mod messages;
 mod messenger;
 mod outgoing;

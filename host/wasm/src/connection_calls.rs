@@ -113,6 +113,10 @@ impl ConnectionCalls {
         self.count == 0
     }
 
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub fn send(&mut self, view: &ConnectionView, id: &str, payload: Bytes) {
         if let Some(EntityConnection { method, .. }) = self.admit_for(view, id, payload.len()) {
             self.calls.push(ConnectionCall::Send { id: id.into(), method, payload });

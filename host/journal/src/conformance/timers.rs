@@ -171,6 +171,23 @@ pub async fn keeps_everything_of_a_timer(mut fixture: impl Fixture) {
     assert_eq!(store.timer(&Address::new("carts", "b"), "once").await.unwrap(), None);
 }
 
+pub async fn reads_connections_apart_from_timers(mut fixture: impl Fixture) {
+    let never = crate::CONNECTION_DUE_MS;
+    let batch = [
+        timed("a", 0, 0, vec![set("x", never, 1), set("y", 2, 2), set("z", never, 3)]),
+        timed("b", 0, 1, vec![set("x", 1, 1)]),
+    ];
+    fixture.commit(&batch).await;
+    let store = fixture.store();
+    let a = Address::new("carts", "a");
+    assert_eq!(store.timers_of(&a, 9).await.unwrap(), [row("a", "y", 2, 2)]);
+    assert_eq!(store.connections_of(&a, "", 1).await.unwrap(), [row("a", "x", never, 1)]);
+    assert_eq!(store.connections_of(&a, "x", 9).await.unwrap(), [row("a", "z", never, 3)]);
+    let shards = batch.map(|write| write.fence.shard);
+    assert_eq!(store.connected_entities(&shards).await.unwrap(), [a]);
+    assert!(store.connected_entities(&[]).await.unwrap().is_empty());
+}
+
 pub async fn lists_timers_of_all_entities_in_order(mut fixture: impl Fixture) {
     let batch = [
         timed("b", 0, 1, vec![set("x", 1, 1)]),

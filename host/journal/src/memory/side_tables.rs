@@ -9,9 +9,9 @@ use crate::error::StoreError;
 use crate::limits::ROWS_READ_BYTES_MAX;
 use crate::memory::MemoryStore;
 use crate::store::{
-    AttemptError, Checkpoint, DueTimer, EffectId, EntityWrite, FeedEntry, FeedPage, FeedStore,
-    GroupPosition, Laggard, OutboxRow, OutboxStore, RowChange, ShardChange, ShardWrite, StoredCall,
-    TimerRow, TimerStore, ViewStore, WritersPage,
+    AttemptError, CONNECTION_DUE_MS, Checkpoint, DueTimer, EffectId, EntityWrite, FeedEntry,
+    FeedPage, FeedStore, GroupPosition, Laggard, OutboxRow, OutboxStore, RowChange, ShardChange,
+    ShardWrite, StoredCall, TimerRow, TimerStore, ViewStore, WritersPage,
 };
 use stead_common::{Address, Fence, Message, Shard};
 
@@ -290,6 +290,38 @@ impl TimerStore for MemoryStore {
         Ok(state.side_tables.timers.values().filter(is_wanted).take(limit).map(due).collect())
     }
 
+    async fn connected_entities(&self, shards: &[Shard]) -> Result<Vec<Address>, StoreError> {
+        let state = self.state()?;
+        let is_wanted =
+            |row: &&TimerRow| shards.contains(&row.shard) && row.timer.due_ms == CONNECTION_DUE_MS;
+        let rows = state.side_tables.timers.values().filter(is_wanted);
+        let mut addresses: Vec<Address> = rows.map(|row| row.address.clone()).collect();
+        addresses.dedup();
+        Ok(addresses)
+    }
+
+    async fn connections_of(
+        &self,
+        address: &Address,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<TimerRow>, StoreError> {
+        let is_wanted = |row: &&TimerRow| {
+            row.address == *address
+                && row.name.as_str() > after
+                && row.timer.due_ms == CONNECTION_DUE_MS
+        };
+        Ok(self
+            .state()?
+            .side_tables
+            .timers
+            .values()
+            .filter(is_wanted)
+            .take(limit)
+            .cloned()
+            .collect())
+    }
+
     async fn timers_of(
         &self,
         address: &Address,
@@ -297,6 +329,7 @@ impl TimerStore for MemoryStore {
     ) -> Result<Vec<TimerRow>, StoreError> {
         let state = self.state()?;
         let rows = state.side_tables.timers.values().filter(|row| row.address == *address);
+        let rows = rows.filter(|row| row.timer.due_ms != CONNECTION_DUE_MS);
         Ok(bounded(rows.take(limit).cloned().collect(), |row| row.timer.payload.len()))
     }
 

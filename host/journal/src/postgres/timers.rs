@@ -7,7 +7,7 @@ use crate::error::StoreError;
 use crate::limits::ROWS_READ_BYTES_MAX;
 use crate::postgres::inner::{Inner, PgStore};
 use crate::postgres::query::{rows, shard_numbers};
-use crate::store::{DueTimer, TimerOrigin, TimerRow, TimerStore};
+use crate::store::{CONNECTION_DUE_MS, DueTimer, TimerOrigin, TimerRow, TimerStore};
 use crate::stored_row::{StoredRow, due_timer, number, timer_row};
 use stead_common::{Address, Shard};
 
@@ -65,6 +65,31 @@ impl TimerStore for PgStore {
         .bind(journal.as_bytes())
         .bind(number(limit as u64));
         rows(&self.0.listers, query).await?.iter().map(due_timer).collect()
+    }
+
+    async fn connected_entities(&self, shards: &[Shard]) -> Result<Vec<Address>, StoreError> {
+        let query = sqlx::query(
+            "SELECT DISTINCT journal, id FROM timer WHERE shard_id = ANY($1) AND due_ms = $2",
+        );
+        let query = query.bind(shard_numbers(shards)).bind(number(CONNECTION_DUE_MS));
+        rows(&self.0.listers, query).await?.iter().map(|row| row.address(0)).collect()
+    }
+
+    async fn connections_of(
+        &self,
+        address: &Address,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<TimerRow>, StoreError> {
+        let query = self.0.about(
+            address,
+            "SELECT shard_id, name, due_ms, every_ms, method, payload, token, tries, error, failure, trace \
+             FROM timer WHERE shard_id = $1 AND journal = $2 AND id = $3 AND name > $4 AND due_ms + 0 = $5 \
+             ORDER BY name LIMIT $6",
+        );
+        let query =
+            query.bind(after.as_bytes()).bind(number(CONNECTION_DUE_MS)).bind(number(limit as u64));
+        rows(&self.0.readers, query).await?.iter().map(|row| timer_row(row, address)).collect()
     }
 
     async fn timers_of(
@@ -134,13 +159,14 @@ async fn named_timers(
          FROM (SELECT t.*, sum(octet_length(t.payload)) OVER (ORDER BY t.name \
             ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before FROM timer t \
             WHERE t.shard_id = $1 AND t.journal = $2 AND t.id = $3 AND t.name >= $4 \
-            AND ($5 OR t.name = $4) ORDER BY t.name LIMIT $6) p \
+            AND ($5 OR t.name = $4) AND t.due_ms + 0 <> $8 ORDER BY t.name LIMIT $6) p \
          WHERE p.before IS NULL OR p.before < $7 ORDER BY p.name",
     )
     .bind(name.unwrap_or_default().as_bytes())
     .bind(name.is_none())
     .bind(number(limit as u64))
-    .bind(number(ROWS_READ_BYTES_MAX as u64));
+    .bind(number(ROWS_READ_BYTES_MAX as u64))
+    .bind(number(CONNECTION_DUE_MS));
     let found = rows(&inner.readers, query).await?;
     found.iter().map(|row| timer_row(row, of)).collect()
 }

@@ -8,7 +8,7 @@ use crate::limits::ROWS_READ_BYTES_MAX;
 use crate::sqlite::entities::resolve;
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::readers::{Readers, SqliteQuery, json_list};
-use crate::store::{DueTimer, TimerOrigin, TimerRow, TimerStore};
+use crate::store::{CONNECTION_DUE_MS, DueTimer, TimerOrigin, TimerRow, TimerStore};
 use crate::stored_row::{StoredRow, due_timer, number, timer_row};
 use stead_common::{Address, Shard};
 
@@ -70,6 +70,31 @@ impl TimerStore for SqliteStore {
         self.0.listers.all(query).await?.iter().map(due_timer).collect()
     }
 
+    async fn connected_entities(&self, shards: &[Shard]) -> Result<Vec<Address>, StoreError> {
+        let query = sqlx::query(
+            "SELECT DISTINCT e.journal, e.id FROM timer t CROSS JOIN entity e ON e.no = t.entity \
+             WHERE t.due_ms = ? AND t.shard IN (SELECT value FROM json_each(?))",
+        );
+        let query = query.bind(number(CONNECTION_DUE_MS)).bind(json_list(shards));
+        self.0.listers.all(query).await?.iter().map(|row| row.address(0)).collect()
+    }
+
+    async fn connections_of(
+        &self,
+        address: &Address,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<TimerRow>, StoreError> {
+        let known = resolve(&self.0, address).await?;
+        let query = sqlx::query(
+            "SELECT shard, name, due_ms, every_ms, method, payload, token, tries, error, failure, trace \
+             FROM timer WHERE entity = ? AND name > ? AND due_ms + 0 = ? ORDER BY name LIMIT ? + 0",
+        );
+        let query =
+            query.bind(known.no).bind(after).bind(number(CONNECTION_DUE_MS)).bind(limit as i64);
+        self.0.readers.all(query).await?.iter().map(|row| timer_row(row, address)).collect()
+    }
+
     async fn timers_of(
         &self,
         address: &Address,
@@ -112,7 +137,8 @@ impl TimerStore for SqliteStore {
 }
 
 const TIMERS: &str = "SELECT shard, name, due_ms, every_ms, method, payload, token, tries, error, \
-     failure, trace FROM timer WHERE entity = ?1 AND (?2 IS NULL OR name = ?2) ORDER BY name LIMIT ?3 + 0";
+     failure, trace FROM timer WHERE entity = ?1 AND (?2 IS NULL OR name = ?2) AND due_ms + 0 <> ?4 \
+     ORDER BY name LIMIT ?3 + 0";
 
 const ALL_TIMERS: &str = "SELECT t.shard, t.name, t.due_ms, t.every_ms, t.method, t.payload, t.token, t.tries, \
      t.error, t.failure, t.trace, e.journal, e.id FROM entity e CROSS JOIN timer t ON t.entity = e.no \
@@ -127,7 +153,11 @@ async fn named_timers(
     limit: usize,
 ) -> Result<Vec<TimerRow>, StoreError> {
     let known = resolve(inner, of).await?;
-    let query = sqlx::query(TIMERS).bind(known.no).bind(name).bind(limit as i64);
+    let query = sqlx::query(TIMERS)
+        .bind(known.no)
+        .bind(name)
+        .bind(limit as i64)
+        .bind(number(CONNECTION_DUE_MS));
     timer_rows(&inner.readers, query, |row| timer_row(row, of)).await
 }
 

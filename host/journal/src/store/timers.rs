@@ -1,4 +1,7 @@
 //! Timers: commands that the host sends to an entity when they are due.
+//!
+//! An entity's open connections are rows of the same table that are never due. So they are written with a command, and
+//! copied, deleted and erased with their entity.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -7,6 +10,11 @@ use crate::error::StoreError;
 use crate::store::attempt::AttemptError;
 use stead_common::trace::CONTEXT_BYTES;
 use stead_common::{Address, Shard};
+
+/// The name of a connection's row is this and its id.
+pub const CONNECTION_ROW: &str = "stead.connection/";
+/// Marks the row of a connection. No timer and no clock reaches this time.
+pub const CONNECTION_DUE_MS: u64 = 1 << 52;
 
 /// A change to one of an entity's named timers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -192,7 +200,18 @@ pub trait TimerStore {
         limit: usize,
     ) -> Result<Vec<DueTimer>, StoreError>;
 
-    /// Timers of an entity, ordered by name (bytewise): at most `limit`.
+    /// The entities of these shards that have rows of connections, in no order.
+    async fn connected_entities(&self, shards: &[Shard]) -> Result<Vec<Address>, StoreError>;
+
+    /// The rows of an entity's connections whose names follow `after`, ordered by name: at most `limit`.
+    async fn connections_of(
+        &self,
+        address: &Address,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<TimerRow>, StoreError>;
+
+    /// Timers of an entity, without its connections, ordered by name (bytewise): at most `limit`.
     async fn timers_of(&self, address: &Address, limit: usize)
     -> Result<Vec<TimerRow>, StoreError>;
 

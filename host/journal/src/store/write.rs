@@ -5,7 +5,7 @@ use std::fmt;
 use crate::store::outbox::{EffectId, NewEffect};
 use crate::store::receipts::Receipt;
 use crate::store::retention::TaskUpdate;
-use crate::store::timers::TimerUpdate;
+use crate::store::timers::{CONNECTION_ROW, TimerUpdate};
 use crate::store::workflows::WorkflowRow;
 use stead_common::{Address, Fence, Message, Seq};
 
@@ -103,6 +103,13 @@ impl EntityWrite {
     /// Whether it stores more than a snapshot.
     pub fn changes_entity(&self) -> bool {
         self.rows() > usize::from(self.snapshot.is_some())
+    }
+
+    /// Whether a read may respond differently afterwards: the state or the connections change.
+    pub fn changes_reads(&self) -> bool {
+        !self.events.is_empty()
+            || self.ends_timers
+            || self.timers.iter().any(|update| update.name.starts_with(CONNECTION_ROW))
     }
 
     /// Adds the write of a participant's next call.

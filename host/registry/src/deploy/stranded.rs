@@ -280,7 +280,9 @@ impl StrandedCalls {
                 let Some(old) = before.of_entity(&row.address) else { continue };
                 let new = after.of_entity(&row.address);
                 let is_kept = new.is_some_and(|new| new.methods.contains_key(method));
-                if old.methods.contains_key(method) && !is_kept {
+                let is_timer =
+                    old.methods.get(method).is_some_and(|method| !method.is_connection());
+                if is_timer && !is_kept {
                     let target = WorkTarget::method(old.name.as_str(), method);
                     *self.counts.entry((target.name, StrandedKind::Timer)).or_default() += 1;
                 }

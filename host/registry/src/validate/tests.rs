@@ -318,7 +318,8 @@ fn a_method_that_streams_needs_one_that_answers_it() {
         [
             "t.S.WatchOther: its answer streams, so the host answers it by a unary method with the same \
              request and response; add one: rpc GetOther(M) returns (Other)",
-            "t.S.Take: its request streams, which an entity cannot take; make it unary",
+            "t.S.Take: its request streams, which only an event-sourced or value entity takes, and only if the \
+             response streams too; make it such a connection, or unary",
         ]
     );
 }

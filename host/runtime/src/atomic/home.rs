@@ -27,7 +27,7 @@ use stead_common::test_hooks::{self, AtomicStep, Safeguard};
 use stead_common::trace::{SpanKind, Trace};
 use stead_common::{Address, Fence, Status, backoff};
 use stead_journal::{AppendError, AtomicRole, EntityWrite};
-use stead_wasm::{Answer, AnswerMetadata};
+use stead_wasm::AnswerMetadata;
 
 /// Takes a home from the runner, after the turn that has held this write.
 pub(crate) fn take_over(
@@ -328,8 +328,7 @@ impl Coordinator {
                 timers: atomic.fired,
                 ..EntityWrite::new(address, fence, after, at_ms)
             };
-            let fired =
-                EntityChange { write, answer: Answer::None, synchronous: Vec::new(), ..change };
+            let fired = EntityChange::of_host(write);
             lock.guard.live = None;
             return self.node.commands.runner.store_home(&mut lock, fired, &trace).into();
         }

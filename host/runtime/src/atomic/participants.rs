@@ -14,6 +14,7 @@ use crate::entity::actor::{LentGuard, LockOffer};
 use crate::entity::admission::AdmissionPermit;
 use crate::entity::answer::TurnResult;
 use crate::entity::commands::Commands;
+use crate::entity::connections::dispatch::ConnectionDispatch;
 use crate::entity::runner::Runner;
 use crate::entity::store_errors::append_error;
 use crate::request::{CallError, Request, SentBy};
@@ -38,6 +39,7 @@ struct LockedEntity {
     /// The joined writes of the entity's calls. None before the first call.
     write: Option<EntityWrite>,
     synchronous: Vec<EffectId>,
+    dispatches: Vec<ConnectionDispatch>,
     trace: Trace,
     /// A hand-over and the node's stop wait for it.
     _permit: Arc<AdmissionPermit>,
@@ -143,6 +145,14 @@ impl LockedEntities {
             let Some(write) = &entity.write else { continue };
             runner.note_applied(&entity.lock.guard, write, &entity.trace);
             let commit = runner.journal.apply(id, write.clone());
+            for dispatch in entity.dispatches.drain(..) {
+                runner.activator.hubs.dispatch(
+                    &write.address,
+                    write.fence,
+                    Box::new(dispatch),
+                    &commit,
+                );
+            }
             if !runner.owned_shards.is_alone() {
                 self.sync_effects.extend(entity.follow(&runner, &commit));
             }
@@ -202,7 +212,15 @@ impl LockedEntity {
             }
         };
         let (synchronous, trace) = Default::default();
-        Ok(Self { lock, fence, write: None, synchronous, trace, _permit: permit })
+        Ok(Self {
+            lock,
+            fence,
+            write: None,
+            synchronous,
+            dispatches: Vec::new(),
+            trace,
+            _permit: permit,
+        })
     }
 
     /// Adds what a call changes to the write, and its size to `bytes`.
@@ -232,6 +250,8 @@ impl LockedEntity {
         write.at_ms = change.write.at_ms;
         write.absorb(change.write);
         self.synchronous.extend(change.synchronous);
+        let dispatch = ConnectionDispatch::with_ending(change.dispatch, write);
+        self.dispatches.extend(dispatch.map(|dispatch| *dispatch));
         self.trace = trace;
         check_size(*bytes)
     }
@@ -241,7 +261,7 @@ impl LockedEntity {
         let Some(write) = &mut self.write else { return Ok(None) };
         runner.keep_due_runs(&mut self.lock.guard, write, &SentBy::Function).await?;
         // Readers of remembered answers come to the mailbox from now on, and wait there for the outcome.
-        if !write.events.is_empty() && !test_hooks::lacks(Safeguard::Invalidation) {
+        if write.changes_reads() && !test_hooks::lacks(Safeguard::Invalidation) {
             runner.journal.change_watchers().changing(&write.address);
         }
         Ok(Some(EntityWrite { snapshot: None, ..write.clone() }))

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::entity::actor::{Actor, TurnGuard};
+use crate::entity::connections::hubs::Hubs;
 use crate::entity::crash::{CrashReport, Crashes};
 use crate::entity::endings;
 use crate::entity::instance::LiveInstance;
@@ -29,6 +30,7 @@ pub(crate) struct Activator {
     pub(super) loader: Arc<Loader>,
     pub(super) residents: Arc<Residents>,
     pub(super) crashes: Arc<Crashes>,
+    pub(crate) hubs: Hubs,
     pub(super) metrics: Metrics,
 }
 
@@ -77,6 +79,13 @@ impl Activator {
             return Err(passing(guard, status.into()));
         };
         let fence = Fence { shard: actor.shard, epoch };
+        let mut connections = None;
+        if service.has_connections() {
+            let loaded = Box::pin(self.hubs.load(&actor.address, fence)).await;
+            connections = Some(
+                loaded.map_err(|error| self.failed(guard, &service, LoadError::Store(error)))?,
+            );
+        }
         let replay = span.trace().span(SpanKind::Internal, format_args!("replay"));
         let mut loaded = self.load(&service, &actor, is_alone).await;
         if loaded.as_ref().is_ok_and(|loaded| loaded.instance.needs_reserve(service.limits)) {
@@ -127,6 +136,7 @@ impl Activator {
             fence,
             last_write: None,
             calendars: Default::default(),
+            connections,
             receipts,
             share,
         });

@@ -352,7 +352,7 @@ impl Actor {
     }
 }
 
-fn mailbox_is_full() -> Status {
+pub(crate) fn mailbox_is_full() -> Status {
     Status::resource_exhausted(format!(
         "{} commands are waiting for this entity already; try again later",
         limits::MAILBOX_COMMANDS_MAX

@@ -32,6 +32,8 @@ pub(crate) enum AfterCommit {
     Nothing,
     /// The answer is from memory, so no commit has checked this fence.
     ConfirmOwner(Fence),
+    /// The same, but messages to connections may have left, so the command must not run again.
+    ConfirmSender(Fence),
     /// The answer is from a receipt. The caller gets write tokens, as it did the first time.
     RepeatTokens {
         is_atomic: bool,
@@ -79,7 +81,7 @@ impl PendingAnswer {
 
 impl AfterCommit {
     pub(super) fn is_from_memory(&self) -> bool {
-        matches!(self, Self::ConfirmOwner(_))
+        matches!(self, Self::ConfirmOwner(_) | Self::ConfirmSender(_))
     }
 
     pub(super) fn take_synchronous_effects(&mut self) -> Vec<oneshot::Receiver<()>> {
@@ -87,7 +89,10 @@ impl AfterCommit {
             Self::FinishWrite(steps) | Self::FinishErasure(steps) => {
                 std::mem::take(&mut steps.synchronous_effects)
             }
-            Self::Nothing | Self::ConfirmOwner(_) | Self::RepeatTokens { .. } => Vec::new(),
+            Self::Nothing
+            | Self::ConfirmOwner(_)
+            | Self::ConfirmSender(_)
+            | Self::RepeatTokens { .. } => Vec::new(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What a turn leads to, and when its write goes to the journal.
 
+use crate::entity::connections::dispatch::ConnectionDispatch;
 use crate::request::{Request, SentBy};
 use crate::timers::calendars::KnownCalendars;
 use stead_common::Status;
@@ -10,6 +11,8 @@ use stead_wasm::{Answer, AnswerMetadata, Failure, Together};
 pub(crate) enum TurnOutcome {
     /// Nothing is to be stored.
     Answered(Result<Answer, Status>),
+    /// Nothing is to be stored, but connections get messages.
+    Sent(Answer, Box<ConnectionDispatch>),
     Changed(Box<EntityChange>),
     /// The instance is spent; nothing is to be stored.
     Crashed(Failure),
@@ -30,6 +33,7 @@ pub(crate) struct EntityChange {
     /// The write erases the entity, which something may forbid.
     pub(crate) erases: bool,
     pub(crate) atomic: Option<Box<AtomicTurn>>,
+    pub(crate) dispatch: Option<Box<ConnectionDispatch>>,
 }
 
 /// What a command that uses `together` needs after its turn.
@@ -80,7 +84,7 @@ impl TurnOutcome {
     /// Whether the instance may run the entity's next turn.
     pub(super) fn keeps_instance(&self, request: &Request) -> bool {
         match self {
-            Self::Answered(_) | Self::Outdated => true,
+            Self::Answered(_) | Self::Sent(..) | Self::Outdated => true,
             Self::Crashed(_) => false,
             // The change of a method that may only read is refused, but the instance has applied it.
             Self::Changed(change) => !change.ends_instance() && !request.may_only_read(),
@@ -89,6 +93,19 @@ impl TurnOutcome {
 }
 
 impl EntityChange {
+    /// A write that no guest has asked for.
+    pub(crate) fn of_host(write: EntityWrite) -> Self {
+        Self {
+            write,
+            answer: Answer::None,
+            synchronous: Vec::new(),
+            snapshot_crash: None,
+            erases: false,
+            atomic: None,
+            dispatch: None,
+        }
+    }
+
     /// A deletion ends the instance, and so does a crash over a snapshot.
     fn ends_instance(&self) -> bool {
         self.write.ends_timers || self.snapshot_crash.is_some()

@@ -25,7 +25,7 @@ impl Entities {
     }
 
     /// Deletes an entity without its code. Returns the number of its tombstone, and when its data is due to be purged.
-    /// The number is 0 if it had only timers.
+    /// The number is 0 if it had only timers or connections.
     pub async fn delete(&self, address: &Address) -> Result<(Seq, u64), CallError> {
         let journal = self.journal();
         let held = self.hold(address).await?;
@@ -33,14 +33,14 @@ impl Entities {
         let newest = newest.map_err(unreadable)?.pop().flatten();
         if newest.as_ref().is_none_or(|it| ending::reason(&it.event).is_some())
             && self.inner.commands.runner.registry.live().of_entity(address).is_some()
-            && !journal.timers_of(address, 1).await.map_err(unreadable)?.is_empty()
+            && has_timers_or_connections(journal, address).await.map_err(unreadable)?
         {
             let mut write = held.next_write().await?;
             ending::complete_deletion(&mut write, Duration::ZERO);
             EndedTimers::read(journal, &mut write).await?;
             let at_ms = write.at_ms;
             held.store(write).await?;
-            tracing::warn!(target: OPERATOR, %address, "an operator deleted an entity that had only timers");
+            tracing::warn!(target: OPERATOR, %address, "an operator deleted an entity that had only timers or connections");
             return Ok((Seq::ZERO, at_ms));
         }
         let newest = match newest {
@@ -141,6 +141,14 @@ impl Entities {
         runner.registry.output().forget(is_its)
             + u64::from(runner.crashes.forget(address, until_ms))
     }
+}
+
+async fn has_timers_or_connections(
+    journal: &Journal,
+    address: &Address,
+) -> Result<bool, StoreError> {
+    Ok(!journal.timers_of(address, 1).await?.is_empty()
+        || !journal.connections_of(address, "", 1).await?.is_empty())
 }
 
 /// The journal whose entities a service runs, or whose events it is a view of.

@@ -1,6 +1,6 @@
 //! Every entity of this node, as the rest of the host sees them.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,8 @@ use crate::driver::{DrivenWork, StopStage, WorkDriver};
 use crate::entity::activation::Activator;
 use crate::entity::actor::Actor;
 use crate::entity::commands::Commands;
+use crate::entity::connections::hubs::Hubs;
+use crate::entity::connections::upkeep::HubUpkeep;
 use crate::entity::crash::{CrashReport, Crashes};
 use crate::entity::heavy::HeavyEntity;
 use crate::entity::links::NodeLinks;
@@ -57,6 +59,8 @@ pub(crate) struct Inner {
     workflow_waits: Semaphore,
     driver: WorkDriver,
     _loops: Vec<DrivenWork>,
+    /// It needs the entities, so it starts after them.
+    hub_upkeep: OnceLock<DrivenWork>,
     _tasks: [AbortOnDropHandle<()>; 2],
 }
 
@@ -88,6 +92,7 @@ impl Entities {
             loader: loader.clone(),
             residents: residents.clone(),
             crashes,
+            hubs: Hubs::new(journal.clone()),
             metrics,
         };
         let revisions = registry.watch();
@@ -116,9 +121,12 @@ impl Entities {
             workflow_waits: Semaphore::new(limits::WORKFLOW_WAITS_BYTES_MAX),
             driver,
             _loops: loops,
+            hub_upkeep: OnceLock::new(),
             _tasks: tasks.map(AbortOnDropHandle::new),
         };
-        Self { inner: Arc::new(inner) }
+        let entities = Self { inner: Arc::new(inner) };
+        let _ = entities.inner.hub_upkeep.set(entities.driver().drive(HubUpkeep::new(&entities)));
+        entities
     }
 
     /// Runs the work of this node's shards, of which effects and timers are the first.

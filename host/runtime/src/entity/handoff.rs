@@ -28,7 +28,9 @@ impl ShardContents for Entities {
         Box::pin(async move {
             let owned_shards = &self.inner.commands.runner.owned_shards;
             let emptied = owned_shards.emptied(shard);
-            if tokio::time::timeout(limits::HANDOFF_TURNS_MAX, emptied).await.is_err() {
+            let have_commands_ended =
+                tokio::time::timeout(limits::HANDOFF_TURNS_MAX, emptied).await.is_ok();
+            if !have_commands_ended {
                 let inside = owned_shards.inside(shard);
                 tracing::warn!(%shard, inside, "commands did not end before their shard left");
             }
@@ -38,6 +40,10 @@ impl ShardContents for Entities {
             for write in actors.iter().filter_map(|actor| actor.pending_write()) {
                 // Its own caller learns whether it was stored.
                 let _ = tokio::time::timeout_at(until, write.ended()).await;
+            }
+            // A command that still runs could send a message behind the last one that the listeners get.
+            if have_commands_ended {
+                self.hubs().hand_over(shard).await;
             }
             let mut hot: Vec<_> = actors.into_iter().filter(|actor| actor.is_hot()).collect();
             hot.sort_by_cached_key(|actor| Reverse(*actor.used_at.lock()));
@@ -51,6 +57,7 @@ impl ShardContents for Entities {
 
     /// Drops the instances of a shard that left; busy ones after their turn.
     fn drop_shard(&self, shard: Shard) {
+        self.hubs().drop_shard(shard);
         self.inner.residents.passivate_all(self.inner.residents.of_shard(shard));
     }
 

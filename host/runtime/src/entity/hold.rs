@@ -5,6 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::entity::actor::LentGuard;
+use crate::entity::connections::dispatch::ConnectionDispatch;
 use crate::entity::entities::Entities;
 use crate::entity::runner::Runner;
 use crate::entity::runner::ended_timers::EndedTimers;
@@ -103,11 +104,15 @@ impl HeldEntity {
         self.runner.count_deletion(&write);
         let ended_timers = EndedTimers::of(&write);
         let stops = write.ends_timers;
+        let dispatch = ConnectionDispatch::with_ending(None, &write);
         let commit = match write.workflow {
             Some(_) => self.runner.append_for_host(write),
             None => self.runner.journal.append(write),
         };
         self.guard.lock().note_write(&commit);
+        if let Some(dispatch) = dispatch {
+            self.runner.activator.hubs.dispatch(&self.address, self.fence, dispatch, &commit);
+        }
         let stored = commit.wait().await;
         if stops {
             self.runner.journal.change_watchers().workflow_stopped(&self.address);

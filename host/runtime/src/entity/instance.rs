@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::entity::answer::PendingAnswer;
 use crate::entity::change::TurnOutcome;
+use crate::entity::connections::hubs::LoadedConnections;
 use crate::entity::life::Life;
 use crate::entity::memory::MemoryShare;
 use crate::entity::receipts::EntityReceipts;
@@ -35,6 +36,8 @@ pub(crate) struct LiveInstance {
     pub(super) last_write: Option<Commit>,
     pub(super) receipts: EntityReceipts,
     pub(super) calendars: KnownCalendars,
+    /// Only if its service has connections.
+    pub(super) connections: Option<LoadedConnections>,
     /// The size of the instance, touched or not, when its share was counted last.
     pub(super) memory_bytes: usize,
     pub(super) turns: u32,
@@ -85,16 +88,17 @@ impl LiveInstance {
             || self.instance.last_call_was_long()
             || self.turns.is_multiple_of(limits::MEMORY_COUNTED_EVERY_TURNS);
         let host_bytes = self.instance.host_bytes();
-        let key_bytes = self.receipts.keys.bytes();
+        let roster_bytes = self.connections.as_ref().map_or(0, |loaded| loaded.roster.bytes());
+        let list_bytes = self.receipts.keys.bytes() + roster_bytes;
         match &self.member {
             Some(member) => {
                 member.count_memory(is_due);
-                self.share.count(limits::HOT_ENTITY_BYTES + key_bytes);
+                self.share.count(limits::HOT_ENTITY_BYTES + list_bytes);
             }
             None if is_due || memory + host_bytes != self.memory_bytes => {
                 self.memory_bytes = memory + host_bytes;
                 let included = host_bytes.min(limits::GUEST_FOOTPRINT_INCLUDED_BYTES);
-                let own = limits::HOT_ENTITY_BYTES - included + key_bytes;
+                let own = limits::HOT_ENTITY_BYTES - included + list_bytes;
                 self.share.resize(own + self.instance.resident_bytes());
             }
             None => {}

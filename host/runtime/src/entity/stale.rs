@@ -38,11 +38,16 @@ impl Entities {
             tokio::time::timeout_at(request.deadline, load).await.map_err(|_| {
                 Status::deadline_exceeded("the deadline passed before the entity was read")
             })??;
-        match self.unstored_turn(request, &address, &mut loaded, &mut clock::now()).run() {
+        let mut roster = self.stored_roster(request, &address).await?;
+        match self
+            .unstored_turn(request, &address, &mut loaded, roster.as_mut(), &mut clock::now())
+            .run()
+        {
             TurnOutcome::Answered(Ok(Answer::Reply(reply))) => Ok(reply),
             TurnOutcome::Answered(Ok(Answer::None)) => Ok(Bytes::new()),
             TurnOutcome::Answered(Err(status)) => Err(status),
             TurnOutcome::Answered(Ok(Answer::Forward(_)))
+            | TurnOutcome::Sent(..)
             | TurnOutcome::Changed(_)
             | TurnOutcome::Outdated => Err(Status::failed_precondition(format!(
                 "{} changes the entity or calls other functions, which a stale read must not; call it without \

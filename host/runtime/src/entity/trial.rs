@@ -1,6 +1,7 @@
 //! Commands that are only tried: nothing is stored, and nobody is called.
 
 use crate::entity::change::{EntityChange, TurnOutcome};
+use crate::entity::connections::roster::Roster;
 use crate::entity::crash::CrashReport;
 use crate::entity::entities::Entities;
 use crate::entity::inspect::check_reached;
@@ -10,7 +11,7 @@ use crate::entity::turn::Turn;
 use crate::limits;
 use crate::request::Request;
 use stead_common::{Address, EntityId, Epoch, Fence, Message, ModuleSettings, Seq, Status, clock};
-use stead_journal::{NewEffect, TimerUpdate};
+use stead_journal::{CONNECTION_ROW, NewEffect, TimerUpdate};
 use stead_wasm::{Answer, Call, slips};
 
 /// The outcome of a command that was only tried.
@@ -68,19 +69,29 @@ impl Entities {
             loaded.apply(service, assumed).await.map_err(LoadError::Guest)?;
         }
         let mut next_snapshot = clock::now() + limits::CALL_DEADLINE_MAX;
-        let mut turn = self.unstored_turn(request, &address, &mut loaded, &mut next_snapshot);
+        let mut roster = self.stored_roster(request, &address).await?;
+        let mut turn =
+            self.unstored_turn(request, &address, &mut loaded, roster.as_mut(), &mut next_snapshot);
+        if turn.view_connections().is_err() {
+            return Err(Status::invalid_argument(
+                "the turns of a connection cannot be tried; try a unary method",
+            ));
+        }
         let handled = turn.handle(settings);
         let printed = turn.instance.take_output();
         let output = printed.map(|text| text.replace(slips::MARK, "warning: "));
         let mut together = Vec::new();
         let (mut events, mut effects, mut timers) = (Vec::new(), Vec::new(), Vec::new());
         let end = match turn.conclude(handled, None) {
-            TurnOutcome::Answered(Ok(answer)) => TrialEnd::Answered(answer),
+            TurnOutcome::Answered(Ok(answer)) | TurnOutcome::Sent(answer, _) => {
+                TrialEnd::Answered(answer)
+            }
             TurnOutcome::Answered(Err(status)) => TrialEnd::Rejected(status),
             TurnOutcome::Changed(change) => {
                 let EntityChange { write, answer, synchronous, atomic, .. } = *change;
                 together.extend(atomic.iter().flat_map(|it| it.together.kept()).cloned());
                 (events, timers) = (write.events, write.timers);
+                timers.retain(|update| !update.name.starts_with(CONNECTION_ROW));
                 for effect in write.effects {
                     let is_synchronous = synchronous.contains(&effect.id);
                     effects.push((effect, is_synchronous));
@@ -98,12 +109,25 @@ impl Entities {
         Ok(Trial { seq: loaded.seq, end, output, events, effects, timers, together })
     }
 
+    /// None if the service has no connections.
+    pub(super) async fn stored_roster(
+        &self,
+        request: &Request,
+        address: &Address,
+    ) -> Result<Option<Roster>, Status> {
+        if !request.service.has_connections() {
+            return Ok(None);
+        }
+        Roster::read(self.journal(), address).await.map(Some).map_err(unreadable)
+    }
+
     /// A turn whose write is never stored, so its fence has no epoch.
     pub(super) fn unstored_turn<'a>(
         &'a self,
         request: &'a Request,
         address: &'a Address,
         loaded: &'a mut LoadedInstance,
+        roster: Option<&'a mut Roster>,
         next_snapshot: &'a mut clock::Instant,
     ) -> Turn<'a> {
         let runner = &self.inner.commands.runner;
@@ -122,6 +146,10 @@ impl Entities {
             next_snapshot,
             shadow: None,
             further_key: None,
+            is_participant: false,
+            roster,
+            connections: None,
+            notice_budget: &runner.activator.hubs.budget,
         }
     }
 }

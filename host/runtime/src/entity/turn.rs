@@ -8,6 +8,7 @@
 //! fiber.
 
 mod checks;
+mod connections;
 mod decision;
 mod write;
 
@@ -15,16 +16,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::entity::change::TurnOutcome;
+use crate::entity::connections::roster::Roster;
 use crate::entity::ids::Ids;
 use crate::entity::life::Life;
 use crate::entity::twin::GuestResponse;
 use crate::request::{Request, SentBy};
 use stead_common::clock::Instant;
 use stead_common::trace::Trace;
-use stead_common::{Address, Fence, ModuleSettings, Seq};
+use stead_common::{Address, FairBudget, Fence, ModuleSettings, Seq};
 use stead_registry::Service;
 use stead_registry::kind::call::IdempotencyKey;
 use stead_registry::verification::shadow::Shadow;
+use stead_wasm::connection_calls::ConnectionView;
 use stead_wasm::{AnswerMetadata, Command, Failure, Instance, Outcome};
 
 /// A command, and the entity as it finds it.
@@ -50,6 +53,13 @@ pub(super) struct Turn<'a> {
     pub(super) shadow: Option<&'a Shadow>,
     /// Replaces the command's idempotency key, which another caller has used at this entity.
     pub(super) further_key: Option<String>,
+    /// Another entity's atomic command decides whether the turn counts.
+    pub(super) is_participant: bool,
+    /// Only if the service has connections.
+    pub(super) roster: Option<&'a mut Roster>,
+    /// The roster as the guest sees it, from the start of the turn on.
+    pub(super) connections: Option<Arc<ConnectionView>>,
+    pub(super) notice_budget: &'a Arc<FairBudget>,
 }
 
 impl Turn<'_> {
@@ -58,6 +68,9 @@ impl Turn<'_> {
             && fence != self.fence
         {
             return TurnOutcome::Outdated;
+        }
+        if let Err(outcome) = self.view_connections() {
+            return *outcome;
         }
         let check = match self.plan_check() {
             Ok(check) => check,
@@ -76,6 +89,8 @@ impl Turn<'_> {
         {
             return TurnOutcome::Crashed(failure);
         }
+        // It shares the table of the roster, which the conclusion may change.
+        drop(command);
         self.conclude(handled, atomic_headers)
     }
 
@@ -90,15 +105,17 @@ impl Turn<'_> {
 
     fn command(&self) -> Command {
         let request = self.request;
+        let mut metadata = request.metadata_for_function(&self.trace);
+        self.add_claims_of_close(&mut metadata);
         Command {
             method: request.method.name.clone(),
             payload: request.payload.clone(),
-            metadata: request.metadata_for_function(&self.trace),
+            metadata,
             id: self.command_id(),
             now_ms: self.now_ms,
             seed: self.ids.random(),
             trace: Trace::default(),
-            connections: None,
+            connections: self.connections.clone(),
         }
     }
 

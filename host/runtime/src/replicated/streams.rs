@@ -16,12 +16,9 @@ use crate::replicated::Replicated;
 use crate::replicated::assurance::Assurance;
 use crate::replicated::calls::{HandledCommand, ReplicaTurn, assurance_of, patience, stopping};
 use crate::replicated::open_streams::StreamRoom;
-use crate::request::{AnswerId, Request};
+use crate::request::{AnswerId, Request, STREAM_TURN};
 use stead_common::{Address, Code, Status, clock};
 use stead_wasm::Answer;
-
-/// The metadata that tells the handler which turn it has.
-const TURN: &str = "stead-stream-turn";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum StreamTurn {
@@ -195,7 +192,7 @@ impl<'a> StreamedCommand<'a> {
         // Only the first turn adds headers and trailers: they would pile up.
         let answer_metadata = request.answer_metadata.take();
         let mut request = Request { deadline, answer_metadata, ..request.clone() };
-        request.metadata.push((TURN.to_owned(), name.to_owned()));
+        request.metadata.push((STREAM_TURN.to_owned(), name.to_owned()));
         Ok(request)
     }
 }

@@ -61,9 +61,10 @@ pub fn consistency(consistency: Consistency) -> i32 {
     consistency.into()
 }
 
-/// Whether the request is the call of a live method.
+/// Whether the request may wait for long: it is the call of a live method, or that of a listener.
 pub fn is_live(request: &Kind) -> bool {
     matches!(request, Kind::Call(call) if call.live.is_some())
+        || matches!(request, Kind::Listen(()))
 }
 
 pub fn live_read(LiveRead { seen }: LiveRead) -> peer::LiveRead {

@@ -251,6 +251,7 @@ async fn answer(
     let PeerService { router, follow, take, admin, .. } = &port.service;
     let answered = match request.message.kind.take() {
         Some(Kind::Call(call)) => return router.receive(call, payload, follow).await,
+        Some(Kind::Listen(())) => return Box::pin(router.receive_listen(payload)).await,
         Some(Kind::Admin(method)) => admin(method, payload).await,
         Some(Kind::TakeShards(())) => match HandedShards::decode(payload) {
             Ok(handed) => {

@@ -7,6 +7,7 @@ use super::ignored::IgnoredField;
 use super::turn::{Handled, ShadowedTurn};
 use crate::{Method, Service};
 use stead_common::{Address, Message, Seq};
+use stead_wasm::connection_calls::{ConnectionCall, ConnectionCalls};
 use stead_wasm::{Answer, Call, Due, Rejection, StateChange, Timer};
 
 /// A command that both codes handled differently.
@@ -87,8 +88,40 @@ impl Handled {
                 parts.push((format!("timer {}, its command", change.name), command));
             }
         }
+        if let Some(calls) = &outcome.connection_calls {
+            parts.extend(connection_parts(service, calls));
+        }
         parts
     }
+}
+
+fn connection_parts(service: &Service, calls: &ConnectionCalls) -> Vec<(String, ShownPart)> {
+    let message = |method: &str, payload: &Bytes| {
+        let output = service.connection(method).map(|method| method.descriptor.output());
+        let type_name = output.as_ref().map_or("", |output| output.full_name());
+        ShownPart::Message(service.module.pool.clone(), Message::new(type_name, payload.clone()))
+    };
+    let mut parts = Vec::new();
+    for (number, call) in (1..).zip(&calls.calls) {
+        let (recipients, part) = match call {
+            ConnectionCall::Send { id, method, payload } => {
+                (id.to_string(), message(method, payload))
+            }
+            ConnectionCall::Broadcast { method, payload, except } => {
+                (format!("all of {method} except {except:?}"), message(method, payload))
+            }
+            ConnectionCall::Close { id, status } => {
+                (id.to_string(), ShownPart::Text(format!("closed: {status}")))
+            }
+        };
+        parts.push((format!("message {number}"), part));
+        parts.push((format!("message {number}, its connections"), ShownPart::Text(recipients)));
+    }
+    for (number, connection) in (1..).zip(calls.changed.values()) {
+        let attachment = connection.attachment.escape_ascii().to_string();
+        parts.push((format!("attachment {number}"), ShownPart::Text(attachment)));
+    }
+    parts
 }
 
 /// Empty if the module does not know it.

@@ -12,7 +12,7 @@ use crate::entity::store_errors::{append_error, journal_is_late};
 use crate::request::{CallError, Consistency, Request, WriteToken};
 use stead_common::clock::Instant;
 use stead_common::trace::{Span, SpanKind};
-use stead_common::{Address, Fence, Status};
+use stead_common::{Address, Code, Fence, Status};
 use stead_journal::Commit;
 use stead_wasm::Answer;
 
@@ -35,6 +35,9 @@ impl Commands {
         match pending.after_commit {
             AfterCommit::Nothing => {}
             AfterCommit::ConfirmOwner(fence) => self.confirm(fence, request.consistency).await?,
+            AfterCommit::ConfirmSender(fence) => {
+                self.confirm(fence, request.consistency).await.map_err(|_| may_have_sent())?;
+            }
             AfterCommit::RepeatTokens { is_atomic } => {
                 // A receipt does not name the participants.
                 if is_atomic && let Some(writes) = &request.writes {
@@ -169,6 +172,13 @@ impl Commands {
     fn permit_outside_shard(&self, request: &Request) -> AdmissionPermit {
         self.admission.count(Some(&request.service), request.payload.len())
     }
+}
+
+fn may_have_sent() -> Status {
+    Status::new(
+        Code::Unknown,
+        "the node may have lost the entity while it ran the command, whose messages may have reached connections",
+    )
 }
 
 /// Returns when a write is durable.

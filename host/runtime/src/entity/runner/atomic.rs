@@ -168,7 +168,7 @@ impl Runner {
         // A write that failed meanwhile must not be hidden behind this one.
         let Some(mut live) = guard.live.take().filter(|live| !live.is_spoilt()) else {
             self.note_events(None, &change.write, trace);
-            return self.append(guard, change.write, change.answer, change.synchronous);
+            return self.append(guard, change);
         };
         let queued = self.store(guard, &mut live, change, trace);
         guard.actor.note_size(live.seq, &live.life, live.instance.memory_bytes());
@@ -200,8 +200,11 @@ impl Runner {
     }
 }
 
-/// An instance that was loaded again between two calls lacks the events of the earlier ones.
+/// An instance that was loaded again between two calls lacks the events and attachments of the earlier ones.
 fn catch_up(live: &mut LiveInstance, unstored: &EntityWrite) -> Result<(), Failure> {
+    if let Some(connections) = &mut live.connections {
+        connections.roster.apply(&unstored.timers);
+    }
     let Some(newest) = unstored.events.last().filter(|_| live.seq == unstored.after) else {
         return Ok(());
     };

@@ -115,6 +115,7 @@ pub(crate) fn origin_to_check(request: &Request) -> Option<u64> {
 fn is_dropped(live: &LiveInstance, request: &Request, outcome: &TurnOutcome) -> bool {
     match outcome {
         TurnOutcome::Answered(Ok(_)) | TurnOutcome::Outdated => false,
+        TurnOutcome::Sent(..) => true,
         TurnOutcome::Answered(Err(_)) | TurnOutcome::Crashed(_) => !gets_failures(request),
         // The effects of an erasure are owed, but not at the cost of the id's next life.
         TurnOutcome::Changed(change) => !(change.erases && live.life.is_new),

@@ -38,17 +38,17 @@ impl Runner {
     async fn begin_erasure(
         &self,
         guard: &mut TurnGuard,
-        change: EntityChange,
+        mut change: EntityChange,
         is_of_timer: bool,
     ) -> Result<PendingAnswer, Status> {
-        let EntityChange { mut write, answer, synchronous, .. } = change;
+        let write = &mut change.write;
         self.endings.check_erasable().await?;
         let forks = endings::all_forks(&self.journal, &write.address).await.map_err(unreadable)?;
         if !forks.is_empty() {
             return Err(endings::has_forks(&write.address, &forks));
         }
-        self.read_ended_timers(guard, &mut write, is_of_timer).await?;
-        let QueuedWrite { answer, commit, steps } = self.append(guard, write, answer, synchronous);
+        self.read_ended_timers(guard, write, is_of_timer).await?;
+        let QueuedWrite { answer, commit, steps } = self.append(guard, change);
         let after_commit = AfterCommit::FinishErasure(steps);
         Ok(PendingAnswer { answer: Ok(answer), commit: Some(commit), after_commit })
     }
@@ -56,14 +56,14 @@ impl Runner {
     async fn store_deletion(
         &self,
         guard: &mut TurnGuard,
-        change: EntityChange,
+        mut change: EntityChange,
         is_of_timer: bool,
         trace: &Trace,
     ) -> Result<PendingAnswer, Status> {
-        let EntityChange { mut write, answer, synchronous, .. } = change;
-        self.read_ended_timers(guard, &mut write, is_of_timer).await?;
-        self.note_events(None, &write, trace);
-        Ok(self.append(guard, write, answer, synchronous).into())
+        let write = &mut change.write;
+        self.read_ended_timers(guard, write, is_of_timer).await?;
+        self.note_events(None, write, trace);
+        Ok(self.append(guard, change).into())
     }
 
     /// Stores a write that sets timers with a calendar. A failure drops the instance, which has applied the write.

@@ -28,7 +28,10 @@ impl Runner {
     ) {
         let written_bytes = match outcome {
             TurnOutcome::Changed(change) => change.write.bytes() as u64,
-            TurnOutcome::Answered(_) | TurnOutcome::Crashed(_) | TurnOutcome::Outdated => 0,
+            TurnOutcome::Answered(_)
+            | TurnOutcome::Sent(..)
+            | TurnOutcome::Crashed(_)
+            | TurnOutcome::Outdated => 0,
         };
         request.method.metrics_of(&request.service.name, &self.metrics).ran(took, written_bytes);
         let costs = TurnCosts { calls: 1, nanos: took.as_nanos() as u64, written_bytes };
@@ -62,6 +65,7 @@ impl Runner {
 pub(super) fn note_end(span: &mut Span, outcome: &TurnOutcome) {
     match outcome {
         TurnOutcome::Answered(answer) => span.answered(answer),
+        TurnOutcome::Sent(..) => span.answered(&Ok(())),
         TurnOutcome::Changed(change) => {
             span.number("stead.events", change.write.events.len() as u64);
             span.number("stead.effects", change.write.effects.len() as u64);
@@ -77,15 +81,18 @@ pub(super) fn turn_end(
     took: Option<Duration>,
 ) -> TurnEnd {
     match outcome {
-        TurnOutcome::Changed(_) | TurnOutcome::Answered(Ok(Answer::Forward(_)))
+        TurnOutcome::Changed(_)
+        | TurnOutcome::Sent(..)
+        | TurnOutcome::Answered(Ok(Answer::Forward(_)))
             if request.may_only_read() =>
         {
             TurnEnd::Rejected(Code::FailedPrecondition)
         }
         TurnOutcome::Crashed(_) => TurnEnd::Crashed,
         TurnOutcome::Answered(Err(status)) => TurnEnd::Rejected(status.code),
-        TurnOutcome::Answered(Ok(_)) | TurnOutcome::Changed(_) | TurnOutcome::Outdated => {
-            TurnEnd::Answered(took)
-        }
+        TurnOutcome::Answered(Ok(_))
+        | TurnOutcome::Sent(..)
+        | TurnOutcome::Changed(_)
+        | TurnOutcome::Outdated => TurnEnd::Answered(took),
     }
 }

@@ -2,8 +2,10 @@
 //! reports a crash. Nothing here waits.
 
 use crate::entity::actor::TurnGuard;
-use crate::entity::answer::{PendingAnswer, TurnResult};
+use crate::entity::answer::{AfterCommit, PendingAnswer, TurnResult};
 use crate::entity::change::{EntityChange, TurnOutcome, TurnRole, WriteTime};
+use crate::entity::connections::dispatch::ConnectionDispatch;
+use crate::entity::connections::hub::TurnProof;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::reports::{note_end, turn_end};
 use crate::entity::runner::{Runner, no_instance};
@@ -55,6 +57,10 @@ impl Runner {
             next_snapshot: &mut live.next_snapshot,
             shadow: shadow.as_deref(),
             further_key,
+            is_participant: role == TurnRole::Participant,
+            roster: live.connections.as_mut().map(|loaded| &mut loaded.roster),
+            connections: None,
+            notice_budget: &self.activator.hubs.budget,
         };
         let start = CallStart::now();
         let mut outcome = turn.run();
@@ -99,6 +105,9 @@ impl Runner {
     ) -> TurnResult {
         match outcome {
             TurnOutcome::Answered(answer) => self.answered(guard, live, request, answer).into(),
+            TurnOutcome::Sent(answer, dispatch) => {
+                Self::sent(live, request, answer, dispatch).into()
+            }
             TurnOutcome::Changed(change) => {
                 self.changed(guard, live, request, change, role, span.trace())
             }
@@ -124,6 +133,24 @@ impl Runner {
             answer = Err(refusal);
         }
         live.answer(answer)
+    }
+
+    fn sent(
+        live: &LiveInstance,
+        request: &Request,
+        answer: Answer,
+        dispatch: Box<ConnectionDispatch>,
+    ) -> PendingAnswer {
+        if request.may_only_read() {
+            return request.must_only_read().into();
+        }
+        if let Some(connections) = &live.connections {
+            connections.hub.dispatch(dispatch, TurnProof::FromMemory(live.last_write.clone()));
+        }
+        PendingAnswer {
+            after_commit: AfterCommit::ConfirmSender(live.fence),
+            ..live.answer(Ok(answer))
+        }
     }
 
     fn changed(

@@ -20,7 +20,6 @@ use stead_journal::{EntityWrite, Journal};
 use stead_registry::Service;
 use stead_registry::kind::workflow::{self, WorkflowNews, WorkflowTurn};
 use stead_registry::output::OutputEntry;
-use stead_wasm::Answer;
 
 impl Runner {
     /// The status of a stuck workflow says so, and a START does not show the run of another caller.
@@ -101,7 +100,7 @@ impl Runner {
             let mut write =
                 EntityWrite::new(address.clone(), live.fence, live.seq, clock::unix_ms());
             workflow::list_as_crashed(&mut write, progress, live.life.began);
-            self.append(guard, write, Answer::None, Vec::new());
+            self.append(guard, EntityChange::of_host(write));
         }
     }
 

@@ -5,15 +5,15 @@ use tokio::sync::oneshot;
 use crate::entity::actor::TurnGuard;
 use crate::entity::answer::{QueuedWrite, WriteSteps};
 use crate::entity::change::EntityChange;
+use crate::entity::connections::dispatch::ConnectionDispatch;
 use crate::entity::follow_up::FollowUp;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::Runner;
 use crate::entity::runner::ended_timers::EndedTimers;
 use stead_common::telemetry::{DeletionLabels, TypeLabels};
 use stead_common::trace::{self, Trace};
-use stead_journal::{Commit, EffectId, EntityWrite};
+use stead_journal::{Commit, EntityWrite};
 use stead_registry::kind::ending;
-use stead_wasm::Answer;
 
 impl Runner {
     /// Queues the write of a turn. The instance has applied it, so its next answers depend on the commit.
@@ -24,11 +24,11 @@ impl Runner {
         change: EntityChange,
         trace: &Trace,
     ) -> QueuedWrite {
-        let EntityChange { write, answer, synchronous, .. } = change;
-        self.note_events(Some(live), &write, trace);
+        let write = &change.write;
+        self.note_events(Some(live), write, trace);
         let receipt = write.receipt.clone();
         live.seq = write.head();
-        let queued = self.append(guard, write, answer, synchronous);
+        let queued = self.append(guard, change);
         live.last_write = Some(queued.commit.clone());
         if let Some(receipt) = receipt {
             live.receipts.push(receipt, queued.commit.clone());
@@ -37,13 +37,10 @@ impl Runner {
     }
 
     /// Queues a write of the entity, whether it has an instance or not.
-    pub(super) fn append(
-        &self,
-        guard: &TurnGuard,
-        write: EntityWrite,
-        answer: Answer,
-        synchronous: Vec<EffectId>,
-    ) -> QueuedWrite {
+    pub(super) fn append(&self, guard: &TurnGuard, change: EntityChange) -> QueuedWrite {
+        let EntityChange { write, answer, synchronous, dispatch, .. } = change;
+        let dispatch = ConnectionDispatch::with_ending(dispatch, &write);
+        let fence = write.fence;
         let keeps_pace = self.note_endings(&write);
         let follow_up = FollowUp::of(&write, synchronous);
         let ended_timers = EndedTimers::of(&write);
@@ -57,6 +54,9 @@ impl Runner {
             return QueuedWrite { answer, commit, steps: WriteSteps::default() };
         }
         guard.note_write(&commit);
+        if let Some(dispatch) = dispatch {
+            self.activator.hubs.dispatch(&guard.actor.address, fence, dispatch, &commit);
+        }
         let synchronous_effects = match follow_up {
             Some(follow_up) => self.follow(follow_up, &commit),
             None => Vec::new(),

@@ -25,6 +25,7 @@ impl Turn<'_> {
             Ok(Err(rejection)) => return self.rejected(rejection),
             Err(failure) => return TurnOutcome::Crashed(failure),
         };
+        let calls = outcome.connection_calls.take();
         let together = outcome.together.take();
         let atomic = together.map(|together| self.atomic_turn(*together, atomic_headers));
         let mut decision = match self.decide(outcome) {
@@ -36,8 +37,26 @@ impl Turn<'_> {
         if let Err(failure) = self.complete_answer(&mut decision) {
             return TurnOutcome::Crashed(failure);
         }
-        if decision.changes_something() || atomic.is_some() || self.must_store_that_it_ran() {
-            TurnOutcome::Changed(self.change(decision, atomic))
+        let mut dispatch = None;
+        if self.connections.is_some() || calls.is_some() {
+            let calls = calls.map(|calls| *calls).unwrap_or_default();
+            dispatch = match self.decide_connections(&mut decision, calls) {
+                Ok(dispatch) => dispatch,
+                Err(outcome) => return *outcome,
+            };
+        }
+        // A receipt keeps a repeated command from sending again, and a participant's messages wait for the home.
+        let sends_with_write = dispatch.is_some() && (self.key().is_some() || self.is_participant);
+        if decision.changes_something()
+            || atomic.is_some()
+            || sends_with_write
+            || self.must_store_that_it_ran()
+        {
+            let mut change = self.change(decision, atomic);
+            change.dispatch = dispatch;
+            TurnOutcome::Changed(change)
+        } else if let Some(dispatch) = dispatch {
+            TurnOutcome::Sent(decision.answer, dispatch)
         } else {
             TurnOutcome::Answered(Ok(decision.answer))
         }
@@ -77,7 +96,9 @@ impl Turn<'_> {
             snapshot_every: service.snapshot_every,
             history: service.history(),
             now_ms: self.now_ms,
-            has_method: &|method| service.methods.contains_key(method),
+            has_method: &|name| {
+                service.methods.get(name).is_some_and(|method| !method.is_connection())
+            },
         };
         kind::decide(outcome, &before)
     }
@@ -102,6 +123,7 @@ impl Turn<'_> {
         let response = &self.request.method.response;
         match answer {
             Answer::Reply(reply) => response.check(reply).map_err(malformed),
+            Answer::None if self.request.method.is_connection() => Ok(()),
             Answer::None => response.check(&Bytes::new()).map_err(malformed),
             // The target's reply has the target's type.
             Answer::Forward(_) => Ok(()),

@@ -51,7 +51,15 @@ impl Turn<'_> {
             self.life.add_tasks(&mut write, lifetime, decision.orders, decision.forget_before);
         }
         let answer = decision.answer;
-        Box::new(EntityChange { write, answer, synchronous, snapshot_crash, erases, atomic })
+        Box::new(EntityChange {
+            write,
+            answer,
+            synchronous,
+            snapshot_crash,
+            erases,
+            atomic,
+            dispatch: None,
+        })
     }
 
     /// Gives a call its id, and says where it comes from.
