@@ -57,6 +57,14 @@ trait AnyRoom: Sized + 'static {
             ConnectionTurn::Message(input) => input,
             ConnectionTurn::Closed => {
                 let name: String = room.attachment(&id)?;
+                assert_ne!(name, "crasher", "as its name says");
+                if name == "refuser" {
+                    reject!(FailedPrecondition, "as its name says");
+                }
+                if name == "claimant" {
+                    let caller = ctx.caller().unwrap_or_default().to_owned();
+                    self.note(ctx, format!("claimed {caller}"));
+                }
                 self.note(ctx, format!("closed {name}"));
                 return ctx.send_nothing();
             }
@@ -109,6 +117,15 @@ trait AnyRoom: Sized + 'static {
                 let delay = Duration::from_millis(input.count.into());
                 let shout = Input { order: "shout".into(), count: 1, ..input };
                 ctx.timer("later").after(delay).command(Call::<Status>::new(service, "Do", &shout));
+            }
+            // The room `to` shouts too, and then gets the text as its order.
+            "together" => {
+                room.broadcast(&output);
+                for order in ["shout", input.text.as_str()] {
+                    let other =
+                        Input { room: input.to.clone(), order: order.into(), ..input.clone() };
+                    ctx.together(Call::<Status>::new(service, "Do", &other));
+                }
             }
             "expire" => ctx.expire_after(Duration::from_millis(input.count.into())),
             "delete" => ctx.delete(),
@@ -171,7 +188,10 @@ impl api::Rooms for Room {
         self.command(ctx, "rooms.v1.Rooms", input)
     }
 
-    fn get(&self, ctx: &mut Context<Self>, _: Input) -> Outcome<Self, Notes> {
+    fn get(&self, ctx: &mut Context<Self>, input: Input) -> Outcome<Self, Notes> {
+        if let Some(line) = self.obey(ctx, "rooms.v1.Rooms", input)? {
+            return ctx.reply(Notes { lines: vec![line] });
+        }
         ctx.reply(self.0.clone())
     }
 }
