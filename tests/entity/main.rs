@@ -4,6 +4,7 @@
 mod atomic;
 mod backlog;
 mod bounds;
+mod connections;
 mod deployment;
 mod effects;
 mod forwards;

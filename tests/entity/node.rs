@@ -110,6 +110,18 @@ impl TestNode {
         owned_shards: OwnedShards,
         bounds: EntitiesConfig,
     ) -> Self {
+        let node = Self::unlinked(store, hot_entities_max, owned_shards, bounds).await;
+        node.entities.link(NodeLinks::alone(node.caller.clone(), node.caller.clone()));
+        node
+    }
+
+    /// For a test that starts the node's other functions.
+    pub async fn unlinked(
+        store: MemoryStore,
+        hot_entities_max: usize,
+        owned_shards: OwnedShards,
+        bounds: EntitiesConfig,
+    ) -> Self {
         let metrics = Metrics::default();
         let journal = Journal::start(store.clone(), owned_shards, metrics.clone());
         let cache_dir = Some(stead_tests::files::cache());
@@ -125,7 +137,6 @@ impl TestNode {
         let entities = Entities::new(registry.clone(), journal.clone(), metrics.clone(), config);
         let caller =
             Arc::new(TestCaller { entities: entities.downgrade(), of_test: OnceLock::new() });
-        entities.link(NodeLinks::alone(caller.clone(), caller.clone()));
         Self { store, journal, registry, entities, metrics, caller }
     }
 
