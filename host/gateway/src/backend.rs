@@ -4,6 +4,7 @@
 //! for each port.
 
 use std::future::ready;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use crate::head::Head;
 use crate::incoming::RequestContent;
 use crate::journal_pages::JournalPages;
 use crate::route::{Endpoint, Routes};
+use crate::stream::connection::ConnectionOpener;
 use stead_common::Status;
 use stead_common::clock::Instant;
 use stead_common::config::AdminRole;
@@ -103,6 +105,16 @@ pub trait Backend: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<LiveCaller, Status>> {
         let sentence = format!("{} is not live", endpoint.path);
         Box::pin(ready(Err(Status::internal(sentence))))
+    }
+
+    /// Prepares a call of a connection ([`Endpoint::is_connection`]). An operator has no `address`.
+    fn connect(
+        &self,
+        endpoint: &Endpoint,
+        _context: CallContext,
+        _address: Option<IpAddr>,
+    ) -> Result<ConnectionOpener, Status> {
+        Err(Status::internal(format!("{} is no connection", endpoint.path)))
     }
 
     /// Checks the access of a Yjs editor. The future connects it to its document.

@@ -224,7 +224,7 @@ impl<'a> PublicService<'a> {
         let streamed = match streamed {
             [] => String::new(),
             names => format!(
-                "The requests of {} are streams: call them with gRPC or Connect.",
+                "The requests of {} are streams: call them with gRPC or Connect, or over a WebSocket.",
                 names.join(", ")
             ),
         };

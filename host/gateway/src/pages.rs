@@ -292,7 +292,7 @@ fn host<B>(request: &Request<B>) -> Option<&str> {
 }
 
 /// The origin of the page that the browser names as the source of a request.
-fn referer(headers: &HeaderMap) -> Option<&str> {
+pub fn referer(headers: &HeaderMap) -> Option<&str> {
     let page = headers.get(REFERER)?.to_str().ok()?;
     let host = page.find("://")? + "://".len();
     let end = page[host..].find('/').map_or(page.len(), |end| host + end);

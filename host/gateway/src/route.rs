@@ -39,6 +39,8 @@ pub struct Endpoint {
     pub no_side_effects: bool,
     /// `stead.consistency`: the default for callers without the header.
     pub consistency: Option<Consistency>,
+    /// A handler vouches for the caller's claims, so the port's keys for tokens play no part.
+    pub is_handed_over: bool,
     json_writer: OnceLock<JsonWriter>,
 }
 
@@ -87,11 +89,19 @@ impl Endpoint {
         matches!(&self.callee, Callee::Function { method, .. } if method.is_durable_stream())
     }
 
+    /// Whether a call is a connection to an entity.
+    pub fn is_connection(&self) -> bool {
+        matches!(&self.callee, Callee::Function { method, .. } if method.is_connection())
+    }
+
     /// Whether the host answers the method now, and again after each change.
     pub fn is_live(&self) -> bool {
         match &self.callee {
             Callee::Function { service, method } => {
-                self.server_streams && service.kind != Kind::Action && !method.is_streamed_command()
+                self.server_streams
+                    && service.kind != Kind::Action
+                    && !method.is_streamed_command()
+                    && !method.is_connection()
             }
             Callee::Admin | Callee::Host => false,
         }
@@ -125,6 +135,7 @@ impl Endpoint {
             server_streams: descriptor.is_server_streaming(),
             no_side_effects: has_no_side_effects(&descriptor),
             consistency: consistency(&descriptor),
+            is_handed_over: false,
             json_writer: OnceLock::new(),
             descriptor,
             service,

@@ -4,6 +4,7 @@
 //! logged, traced or has an idempotency key.
 
 use std::future::ready;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -24,6 +25,7 @@ use crate::journal_pages::JournalPages;
 use crate::mounts;
 use crate::openapi::OpenApi;
 use crate::route::{Callee, Endpoint, Routes};
+use crate::stream::connection::{ConnectionOpener, EntityConnector};
 use stead_admin::reflection::Reflection;
 use stead_admin::{Admin, OPENAPI_PATH};
 use stead_common::clock::Instant;
@@ -47,7 +49,7 @@ pub struct Services {
     /// Turns true once, when the node is about to stop.
     draining: watch::Receiver<bool>,
     journal_pages: JournalPages,
-    client_rates: ClientRates,
+    client_rates: Arc<ClientRates>,
     host: HostServices,
     /// The routes of the live revision. The first request after a deployment replaces them.
     routes: ArcSwap<Routes>,
@@ -65,7 +67,7 @@ impl Services {
             reflection: Reflection::live(registry.clone()),
         };
         Self {
-            client_rates: ClientRates::new(node.journal.metrics().clone()),
+            client_rates: Arc::new(ClientRates::new(node.journal.metrics().clone())),
             journal_pages: JournalPages::new(node.journal.clone(), registry.clone()),
             registry,
             router,
@@ -91,7 +93,10 @@ impl Services {
         Self { tokens_are_optional, ..self }
     }
 
-    fn checks_tokens_of(&self, method: &Method) -> bool {
+    fn checks_tokens_of(&self, endpoint: &Endpoint, method: &Method) -> bool {
+        if endpoint.is_handed_over {
+            return method.access.has_rule();
+        }
         self.checks_tokens && (!self.tokens_are_optional || method.access.has_rule())
     }
 
@@ -150,11 +155,12 @@ impl Services {
     fn admit(
         &self,
         logged: LoggedCall,
+        endpoint: &Endpoint,
         method: &Method,
         payload: &[u8],
         context: &CallContext,
     ) -> Result<LoggedCall, Status> {
-        let checks_tokens = self.checks_tokens_of(method);
+        let checks_tokens = self.checks_tokens_of(endpoint, method);
         match method.access.check(&method.path, &context.metadata, payload, checks_tokens) {
             Ok(()) => Ok(logged),
             Err(status) => logged.end(Err(status)),
@@ -235,6 +241,7 @@ impl Backend for Services {
             };
             let logged = self.admit(
                 LoggedCall::begin(endpoint, &payload, &context),
+                endpoint,
                 method,
                 &payload,
                 &context,
@@ -265,7 +272,7 @@ impl Backend for Services {
         {
             return None;
         }
-        let checks_tokens = self.checks_tokens_of(method);
+        let checks_tokens = self.checks_tokens_of(endpoint, method);
         method.access.check(&method.path, &head.metadata, payload, checks_tokens).ok()?;
         self.router.entities().remembered(service, method, payload, generation, arrived)
     }
@@ -285,7 +292,7 @@ impl Backend for Services {
             true => LoggedCall::default(),
             false => LoggedCall::begin(endpoint, &payload, &context),
         };
-        let admitted = self.admit(logged, method, &payload, &context);
+        let admitted = self.admit(logged, endpoint, method, &payload, &context);
         let connection = context.connection;
         let request = request(endpoint, service, method, payload, context);
         let live_queries = self.live_queries.clone();
@@ -293,6 +300,41 @@ impl Backend for Services {
             let logged = admitted?;
             logged.end(live_queries.call(&request, seen, connection).await)
         })
+    }
+
+    fn connect(
+        &self,
+        endpoint: &Endpoint,
+        context: CallContext,
+        address: Option<IpAddr>,
+    ) -> Result<ConnectionOpener, Status> {
+        let Callee::Function { service, method } = &endpoint.callee else {
+            return Err(Status::internal("a method of the host is no connection"));
+        };
+        let checks_tokens = self.checks_tokens_of(endpoint, method);
+        let connector = EntityConnector {
+            live_queries: self.live_queries.clone(),
+            registry: self.registry.clone(),
+            rates: self.client_rates.clone(),
+            address,
+            checks_tokens,
+        };
+        let service = service.clone();
+        let method = method.clone();
+        Ok(Box::new(move |payload: Bytes| -> BoxFuture<'static, _> {
+            Box::pin(async move {
+                let callee = Callee::Function { service: service.clone(), method: method.clone() };
+                let endpoint = Endpoint::new(method.descriptor.clone(), callee);
+                let logged = LoggedCall::begin(&endpoint, &payload, &context);
+                let admitted =
+                    method.access.check(&method.path, &context.metadata, &payload, checks_tokens);
+                if let Err(status) = admitted {
+                    return logged.end(Err(status));
+                }
+                let opening = request(&endpoint, &service, &method, payload, context);
+                logged.end(connector.open(opening).await)
+            })
+        }))
     }
 
     fn document(
@@ -307,6 +349,7 @@ impl Backend for Services {
         };
         let logged = self.admit(
             LoggedCall::begin(endpoint, &payload, &context),
+            endpoint,
             method,
             &payload,
             &context,
@@ -330,7 +373,7 @@ impl Backend for Services {
         };
         let Streamed { payload, input, replies } = call;
         let logged = LoggedCall::begin(endpoint, &payload, &context);
-        let logged = match self.admit(logged, method, &payload, &context) {
+        let logged = match self.admit(logged, endpoint, method, &payload, &context) {
             Ok(logged) => logged,
             Err(status) => return Box::pin(ready(Err(status))),
         };

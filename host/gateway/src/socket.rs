@@ -8,9 +8,11 @@
 //!
 //! A socket at the POST template of a method with `(stead.document)` speaks the protocol of Yjs instead.
 
+mod connection;
 mod conversation;
 mod editor;
 mod handshake;
+mod messages;
 mod metered;
 mod transport;
 
@@ -30,6 +32,7 @@ use crate::error;
 use crate::exchange::Exchange;
 use crate::http_json;
 use crate::route::{Callee, Endpoint};
+use crate::socket::connection::ConnectionSocket;
 use crate::socket::conversation::Conversation;
 use crate::socket::handshake::Handshake;
 use crate::{query, template};
@@ -64,21 +67,26 @@ fn is_token(endpoint: &Endpoint, parameter: &str) -> bool {
 }
 
 pub async fn serve(exchange: &mut Exchange<'_>, backend: Arc<dyn Backend>) -> Response<Body> {
-    accept(exchange, backend).unwrap_or_else(|status| {
+    accept(exchange, backend, None).unwrap_or_else(|status| {
         let mut response = error::json(&exchange.not_found(status));
         handshake::explain(response.headers_mut());
         response
     })
 }
 
-fn accept(
+/// The URL names the call, unless a handler has `handed` its client to a method, with a request.
+pub fn accept(
     exchange: &mut Exchange<'_>,
     backend: Arc<dyn Backend>,
+    handed: Option<(Arc<Endpoint>, Bytes)>,
 ) -> Result<Response<Body>, Status> {
     let parts = exchange.parts;
     handshake::check_upgrade(parts)?;
     let handshake = Handshake::read(&parts.headers)?;
-    let (endpoint, request) = call(exchange)?;
+    let (endpoint, request) = match handed {
+        Some((endpoint, request)) => (endpoint, Some(request)),
+        None => call(exchange)?,
+    };
     let document = document_method(&endpoint).zip(request.clone());
     if !endpoint.streams() && document.is_none() {
         let sentence = format!("{} does not stream; call it over HTTP", endpoint.path);
@@ -95,6 +103,18 @@ fn accept(
         Some((method, request)) => {
             let session = backend.document(&endpoint, method, request, context)?;
             stead_common::spawn(editor::run(session, upgrade.clone(), bodies))
+        }
+        None if endpoint.is_connection() => {
+            let socket = ConnectionSocket {
+                opener: backend.connect(&endpoint, context, Some(exchange.client_address()))?,
+                opening: request,
+                schema: endpoint.input.clone(),
+                codec: handshake.codec,
+                wants_heartbeats: handshake.wants_heartbeats,
+                request_id: exchange.request_id.clone(),
+                path: endpoint.path.clone(),
+            };
+            stead_common::spawn(socket.run(upgrade.clone(), bodies))
         }
         None => {
             let codec = handshake.codec;

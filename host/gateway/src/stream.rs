@@ -11,6 +11,7 @@
 //! The host reads a message of the request when the guest asks for it, and takes a message of the answer when the
 //! client has room for it. So HTTP/2's flow control reaches the guest.
 
+pub mod connection;
 pub mod format;
 pub mod keep_alive;
 
@@ -20,6 +21,7 @@ mod read_ahead;
 pub mod source;
 
 use bytes::Bytes;
+use futures_util::TryFutureExt as _;
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, Response, Version};
 
@@ -187,9 +189,9 @@ pub async fn raw(
     Ok(response)
 }
 
-/// Refuses methods whose request HTTP/JSON cannot carry.
+/// Refuses methods whose request HTTP/JSON cannot carry. It can carry the opening of a connection that only listens.
 pub fn check_http(endpoint: &Endpoint) -> Result<(), Status> {
-    if endpoint.client_streams {
+    if endpoint.client_streams && !endpoint.is_connection() {
         return Err(Status::unimplemented(format!(
             "the request of {} streams; use gRPC, or Connect with application/connect+json",
             endpoint.path
@@ -214,6 +216,9 @@ async fn start(
 ) -> Result<StreamedAnswer, Status> {
     if endpoint.is_live() {
         return start_live(exchange, endpoint, format, call.payload, deadline).await;
+    }
+    if endpoint.is_connection() {
+        return start_connection(exchange, endpoint, format, call, deadline).await;
     }
     let (replies, opened, answers) = Replies::new();
     let context = exchange.context(endpoint, deadline)?;
@@ -241,6 +246,27 @@ async fn start(
         Ok(()) => Ok(answer),
         Err(_) => answer.with_first(limits::STREAM_DEADLINE_MAX).await,
     }
+}
+
+async fn start_connection(
+    exchange: &mut Exchange<'_>,
+    endpoint: &Endpoint,
+    format: StreamFormat,
+    call: Streamed,
+    deadline: Instant,
+) -> Result<StreamedAnswer, Status> {
+    let context = exchange.context(endpoint, deadline)?;
+    let opener = exchange.backend.connect(endpoint, context, Some(exchange.client_address()))?;
+    // A client that streams may wait for the head before it sends its opening.
+    let sends_head_first = call.input.is_some() && !endpoint.sets_answer_metadata();
+    let opening = connection::open(opener, call.payload, call.input);
+    let messages: connection::EntityMessages = if sends_head_first {
+        Box::pin(opening.try_flatten_stream())
+    } else {
+        let opened = opening.await;
+        opened.inspect_err(|status| log_failure(status, &exchange.request_id, &endpoint.path))?
+    };
+    Ok(StreamedAnswer::new(format, AnswerSource::Connection(messages), endpoint, exchange))
 }
 
 /// Starts a live call and waits for its first answer. A browser that connects again says which it has.

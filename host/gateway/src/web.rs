@@ -1,6 +1,7 @@
 //! Requests for HTTP handlers and static files. They get what no method of a service takes.
 
 mod compressed_stream;
+mod hand_over;
 pub mod own_openapi;
 mod preflight;
 mod request_head;
@@ -35,6 +36,7 @@ use crate::remote::RemoteEnd;
 use crate::route::{Binding, Callee, Routes};
 use crate::server::Edge;
 use crate::stream::keep_alive;
+use crate::web::hand_over::HandedClient;
 use crate::web::preflight::OriginGrant;
 use crate::web::upload::RequestUpload;
 use crate::{
@@ -122,6 +124,12 @@ pub fn serve<'a>(
             Ok(sender) => exchange.respond(routes, mount, sender, body).await,
             Err(status) => Err(status),
         };
+        if let Ok(response) = served {
+            let request_id = &exchange.request_id;
+            let client =
+                HandedClient { edge, routes, parts: &parts, connection, remote, request_id };
+            served = client.follow(response).await;
+        }
         if let Ok(response) = served {
             let (head, body) = response.into_parts();
             served =

@@ -9,6 +9,7 @@ mod caller_link;
 mod calls;
 mod effects;
 mod finish;
+mod hand_over;
 mod handler;
 mod host_calls;
 mod response_head;
@@ -35,6 +36,7 @@ use stead_common::{InFlight, InFlightPermit, LogThrottle, Status, has_share, ran
 use stead_registry::{InHand, Registry, Service};
 
 pub(crate) use effects::name_unstarted;
+pub use hand_over::HandOver;
 pub use handler::{HandlerBody, HandlerVisit, IdlePreflight};
 pub use response_head::{is_kept_from_handlers, is_named_in};
 pub use stream::{Input, Messages, Output, Replies};

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use futures_util::stream::SplitStream;
 use hyper::upgrade::OnUpgrade;
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::Message;
@@ -17,11 +15,10 @@ use crate::backend::{Backend, CallContext};
 use crate::limits;
 use crate::protocol::Codec;
 use crate::route::Endpoint;
-use crate::socket::metered::ArrivingBytes;
-use crate::socket::transport::{self, Broken, Socket, SocketSink};
+use crate::socket::messages::{Frame, SocketMessages};
+use crate::socket::transport::{self, Broken, SocketSink};
 use crate::stream::format::StreamFormat;
 use crate::stream::source::{AnswerSource, SentMessage};
-use stead_codec::transcode;
 use stead_common::budget::Budget;
 use stead_common::{Code, Status, clock};
 use stead_runtime::action::Messages;
@@ -33,20 +30,6 @@ pub struct Conversation {
     /// None until the client's first frame tells.
     pub codec: Option<Codec>,
     pub bodies: Arc<Budget>,
-}
-
-/// The client's side: messages that have arrived.
-struct SocketMessages {
-    socket: SplitStream<Socket>,
-    bytes: ArrivingBytes,
-    endpoint: Arc<Endpoint>,
-    heard_at: clock::Instant,
-}
-
-enum Frame {
-    Message(Bytes, Codec),
-    /// The client will send no more messages.
-    End,
 }
 
 enum Next {
@@ -61,8 +44,8 @@ impl Conversation {
         let Some((mut sink, socket, bytes)) = transport::open(upgrade, &self.bodies).await else {
             return;
         };
-        let endpoint = self.endpoint.clone();
-        let mut arriving = SocketMessages { socket, bytes, endpoint, heard_at: clock::now() };
+        let schema = self.endpoint.input.clone();
+        let mut arriving = SocketMessages { socket, bytes, schema, heard_at: clock::now() };
         let ended = self.converse(&mut sink, &mut arriving, request).await;
         transport::close(sink, arriving.socket, ended).await;
     }
@@ -150,27 +133,6 @@ async fn reserve(sender: &mut Option<mpsc::Sender<Bytes>>) -> Option<mpsc::Permi
     match sender {
         Some(sender) => sender.reserve().await.ok(),
         None => None,
-    }
-}
-
-impl SocketMessages {
-    /// The future may be dropped.
-    async fn next(&mut self) -> Result<Frame, Broken> {
-        loop {
-            let message = self.socket.next().await.ok_or(Broken::Gone)??;
-            self.heard_at = clock::now();
-            self.bytes.arrived();
-            return match message {
-                Message::Text(text) if text.is_empty() => Ok(Frame::End),
-                Message::Text(text) => {
-                    let message = transcode::to_proto(&self.endpoint.input, text.as_bytes())?;
-                    Ok(Frame::Message(message, Codec::Json))
-                }
-                Message::Binary(message) => Ok(Frame::Message(message, Codec::Proto)),
-                Message::Close(_) => Err(Broken::Gone),
-                Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => continue,
-            };
-        }
     }
 }
 

@@ -13,6 +13,8 @@ const JSON: &str = "stead.json";
 const PROTO: &str = "stead.proto";
 /// Before a token, because a browser cannot set the header `authorization`.
 const BEARER: &str = "stead.bearer.";
+/// Asks a connection for an empty text frame when it is accepted, and with each ping, which a page cannot see.
+const HEARTBEAT: &str = "stead.heartbeat";
 const VERSION: &str = "13";
 
 pub struct Handshake {
@@ -21,6 +23,7 @@ pub struct Handshake {
     pub protocol: Option<&'static str>,
     /// How the host encodes answers. By default as the client's first frame.
     pub codec: Option<Codec>,
+    pub wants_heartbeats: bool,
 }
 
 /// Whether a request wants to become a WebSocket. A proxy may have dropped its header `upgrade`.
@@ -58,9 +61,12 @@ impl Handshake {
         let known = [(JSON, Codec::Json), (PROTO, Codec::Proto)];
         let mut offered = head::items(headers, SEC_WEBSOCKET_PROTOCOL);
         let chosen = offered.find_map(|name| known.iter().find(|known| known.0 == name));
+        let wants_heartbeats =
+            head::items(headers, SEC_WEBSOCKET_PROTOCOL).any(|name| name == HEARTBEAT);
         Ok(Self {
+            wants_heartbeats,
             accept,
-            protocol: chosen.map(|(name, _)| *name),
+            protocol: chosen.map(|(name, _)| *name).or(wants_heartbeats.then_some(HEARTBEAT)),
             codec: chosen.map(|(_, codec)| *codec),
         })
     }

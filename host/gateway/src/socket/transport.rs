@@ -56,8 +56,9 @@ pub async fn open(
     let io = MeteredIo { io: TokioIo::new(upgrade.await.ok()?), arriving: bytes.clone() };
     let config = WebSocketConfig::default()
         .read_buffer_size(limits::SOCKET_BUFFER_BYTES)
-        .write_buffer_size(0)
-        .max_write_buffer_size(usize::MAX)
+        .write_buffer_size(limits::SOCKET_BUFFER_BYTES)
+        // Only the pongs for a client that reads nothing can fill it.
+        .max_write_buffer_size(4 * limits::SOCKET_FRAGMENT_BYTES)
         .max_message_size(Some(limits::BODY_BYTES_MAX))
         .max_frame_size(Some(limits::BODY_BYTES_MAX));
     let socket = WebSocketStream::from_raw_socket(io, Role::Server, Some(config)).await;
@@ -72,9 +73,27 @@ pub async fn send(sink: &mut SocketSink, message: Message) -> Result<(), Broken>
     }
 }
 
-/// Sends `head` and `body` as one message. A large one goes in fragments, because the library copies each frame
-/// into a buffer of the socket that never shrinks.
+/// Sends `head`, which must be short, and `body` as one message.
 pub async fn send_data(
+    sink: &mut SocketSink,
+    kind: Data,
+    head: &[u8],
+    body: Bytes,
+) -> Result<(), Broken> {
+    queue_data(sink, kind, head, body).await?;
+    flush(sink).await
+}
+
+pub async fn flush(sink: &mut SocketSink) -> Result<(), Broken> {
+    match tokio::time::timeout(limits::STUCK_CONNECTION_TIMEOUT, sink.flush()).await {
+        Ok(flushed) => Ok(flushed?),
+        Err(_) => Err(Broken::Gone),
+    }
+}
+
+/// The message leaves with the next flush, or when the socket's buffer is full. A large one goes in fragments, because the
+/// library copies each frame into that buffer, which never shrinks.
+pub async fn queue_data(
     sink: &mut SocketSink,
     mut kind: Data,
     mut head: &[u8],
@@ -85,7 +104,7 @@ pub async fn send_data(
             let part = body.split_to(body.len().min(limits::SOCKET_FRAGMENT_BYTES));
             let part = if head.is_empty() { part } else { [head, &part].concat().into() };
             let frame = Frame::message(part, OpCode::Data(kind), body.is_empty());
-            sink.send(Message::Frame(frame)).await?;
+            sink.feed(Message::Frame(frame)).await?;
             if body.is_empty() {
                 return Ok(());
             }

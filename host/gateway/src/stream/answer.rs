@@ -60,7 +60,10 @@ impl StreamedAnswer {
     /// Waits for the first message, for an error in its place, or for the end.
     pub async fn with_first(mut self, within: Duration) -> Result<Self, Status> {
         // A live answer may be what the client has.
-        let within = if self.source.is_live() { Duration::ZERO } else { within };
+        let is_raw_connection =
+            self.format == StreamFormat::Raw && matches!(self.source, AnswerSource::Connection(_));
+        let within =
+            if self.source.is_live() && !is_raw_connection { Duration::ZERO } else { within };
         let first = poll_fn(|cx| self.source.poll_next(cx));
         if let Ok(first) = tokio::time::timeout(within, first).await {
             self.first =
@@ -109,8 +112,7 @@ impl StreamedAnswer {
 
     pub fn into_body(mut self) -> Body {
         // A space before the end of an action's stream would be a line without JSON.
-        let may_fill = matches!(self.source, AnswerSource::Live { .. })
-            || !matches!(self.format, StreamFormat::Lines);
+        let may_fill = self.source.is_live() || !matches!(self.format, StreamFormat::Lines);
         let filler = self.format.filler().filter(|_| may_fill);
         let frames = stream::poll_fn(move |cx| self.poll_frame(cx));
         match filler {

@@ -1,4 +1,4 @@
-//! Where the messages of a streamed answer come from: a call that is running, or a live method.
+//! Where the messages of a streamed answer come from: a call that is running, a live method, or a connection.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use prost_reflect::MessageDescriptor;
 use tokio::task::JoinHandle;
 use tokio::time::Sleep;
@@ -13,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::backend::{Backend, CallContext, Streamed};
 use crate::route::Endpoint;
+use crate::stream::connection::{self, EntityMessage, EntityMessages};
 use crate::stream::format::StreamFormat;
 use stead_common::Status;
 use stead_common::clock::Instant;
@@ -31,6 +33,7 @@ pub enum AnswerSource {
         /// When the client wants the answer to end.
         until: Option<Pin<Box<Sleep>>>,
     },
+    Connection(EntityMessages),
 }
 
 /// A message on its way to the client.
@@ -38,6 +41,7 @@ pub enum SentMessage {
     Own(Bytes),
     /// Other callers get it, too.
     Shared(Arc<LiveAnswer>),
+    OfEntity(EntityMessage),
 }
 
 impl AnswerSource {
@@ -53,6 +57,10 @@ impl AnswerSource {
     ) -> Result<Self, Status> {
         if endpoint.is_live() {
             return Ok(Self::live(backend.live(endpoint, payload, context, None).await?, until));
+        }
+        if endpoint.is_connection() {
+            let opener = backend.connect(endpoint, context, None)?;
+            return Ok(Self::Connection(connection::open(opener, payload, input).await?));
         }
         let (replies, _opened, answers) = Replies::new();
         let (replies, only_reply) = match endpoint.server_streams {
@@ -80,8 +88,9 @@ impl AnswerSource {
         Self::Live { caller: Box::new(caller), until }
     }
 
+    /// Whether the stream may be quiet for long, even at its start.
     pub fn is_live(&self) -> bool {
-        matches!(self, Self::Live { .. })
+        matches!(self, Self::Live { .. } | Self::Connection(_))
     }
 
     /// The next message; none once the call has ended.
@@ -99,6 +108,13 @@ impl AnswerSource {
                     Err(_) => Err(Status::internal("the host failed while it ran the call")),
                 })
             }
+            Self::Connection(messages) => {
+                let message = ready!(messages.poll_next_unpin(cx)).transpose();
+                if !matches!(message, Ok(Some(_))) {
+                    self.abort();
+                }
+                Poll::Ready(Ok(message?.map(SentMessage::OfEntity)))
+            }
             Self::Live { caller, until } => {
                 if let Poll::Ready(answer) = caller.poll_next(cx) {
                     return Poll::Ready(answer.map(|answer| Some(SentMessage::Shared(answer))));
@@ -114,8 +130,10 @@ impl AnswerSource {
 
     /// Ends a call that is still running.
     pub fn abort(&mut self) {
-        if let Self::Call { running, .. } = self {
-            *running = None;
+        match self {
+            Self::Call { running, .. } => *running = None,
+            Self::Connection(messages) => *messages = Box::pin(futures_util::stream::empty()),
+            Self::Live { .. } => {}
         }
     }
 }
@@ -126,12 +144,14 @@ impl SentMessage {
         match self {
             Self::Own(reply) => reply,
             Self::Shared(answer) => &answer.reply,
+            Self::OfEntity(message) => &message.shared.reply,
         }
     }
 
     pub fn encode(self, format: StreamFormat, output: &MessageDescriptor) -> Result<Bytes, Status> {
         match self {
             Self::Own(reply) => format.message(output, reply),
+            Self::OfEntity(message) => message.encode(format),
             Self::Shared(answer) => {
                 let id = answer.id;
                 answer

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::SetOnce;
 
+use crate::action::hand_over::HandOverSlot;
 use crate::limits;
 use crate::request::{ReplyFuture, Request};
 use stead_common::clock::Instant;
@@ -36,6 +37,7 @@ pub(super) struct CallerLink {
     pub(super) received_at: Mutex<Option<Instant>>,
     /// The code and the header `retry-after` of the last call that has failed with one.
     pub(super) retry_after: Mutex<Option<(Code, (String, String))>>,
+    pub(super) hand_over: HandOverSlot,
 }
 
 impl CallerLink {

@@ -185,6 +185,11 @@ impl HandlerCall {
             head.extensions_mut().insert(IdlePreflight);
         }
         let length = response_head::take_length(head.headers_mut());
+        if let Some(hand_over) = self.link.hand_over.redeem(&self.request, &first) {
+            self.stage = ResponseStage::Complete;
+            head.extensions_mut().insert(hand_over);
+            return Ok(head.map(|()| HandlerBody::Streamed(Box::pin(stream::empty()))));
+        }
         let has_no_body = matches!(
             head.status(),
             StatusCode::NO_CONTENT | StatusCode::RESET_CONTENT | StatusCode::NOT_MODIFIED

@@ -102,10 +102,17 @@ impl HostCalls for ActionCalls {
     }
 
     fn call(&mut self, target: Call) -> BoxFuture<'static, Result<Bytes, Status>> {
+        let is_hand_over = target.service == "stead.Host" && target.method == "HandOver";
         let (target, user) = match UserClaims::of(target, &self.call.request) {
             Ok(meant) => meant,
             Err(status) => return std::future::ready(Err(status)).boxed(),
         };
+        if is_hand_over {
+            let RunningCall { request, link, .. } = &*self.call;
+            let target = self.call.request_as(target, user);
+            let ticket = target.and_then(|target| link.hand_over.prepare(request, target));
+            return std::future::ready(ticket).boxed();
+        }
         let turn = OptionFuture::from(self.lane(&target).map(take_turn));
         let call = self.call.clone();
         async move {
@@ -162,12 +169,18 @@ impl HostCalls for ActionCalls {
 }
 
 impl RunningCall {
-    async fn call(&self, target: Call, user: Option<UserClaims>) -> Result<Bytes, Status> {
-        let Self { actions, request, link, .. } = self;
+    fn request_as(&self, target: Call, user: Option<UserClaims>) -> Result<Request, Status> {
+        let Self { actions, request, .. } = self;
         let mut target = actions.request_for(request, target, false, request.deadline)?;
         if let Some(user) = user {
             user.apply(&mut target)?;
         }
+        Ok(target)
+    }
+
+    async fn call(&self, target: Call, user: Option<UserClaims>) -> Result<Bytes, Status> {
+        let Self { actions, request, link, .. } = self;
+        let mut target = self.request_as(target, user)?;
         target.answer_metadata = request.answer_metadata.as_ref().map(|_| Arc::default());
         let added = target.answer_metadata.clone();
         let reply = actions.links.call_in_place(target).await;

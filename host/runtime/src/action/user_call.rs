@@ -25,7 +25,7 @@ pub(super) struct UserClaims(Vec<(String, String)>);
 impl UserClaims {
     /// Returns the call that is meant, and its user if it names one. `request` is that of the calling action.
     pub(super) fn of(call: Call, request: &Request) -> Result<(Call, Option<Self>), Status> {
-        if call.service != "stead.Host" || call.method != "CallAs" {
+        if call.service != "stead.Host" || !matches!(&*call.method, "CallAs" | "HandOver") {
             return Ok((call, None));
         }
         let wrong =

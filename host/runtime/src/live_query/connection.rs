@@ -133,6 +133,11 @@ impl HeldConnections {
 }
 
 impl ConnectionSender {
+    /// Ends the connection with this status, behind the messages of its earlier turns.
+    pub fn fail(&self, status: Status) {
+        self.listener.fail(&self.caller.id, status);
+    }
+
     /// Runs the turn of a message, which must end before the next one is sent. False if the connection is ending: the
     /// receiver then gives the reason, behind the earlier messages.
     pub fn send(&self, message: Bytes) -> BoxFuture<'static, bool> {
