@@ -5,6 +5,7 @@ mod calls;
 mod canary;
 mod certificates;
 mod collectors;
+mod connections;
 mod deploy;
 mod drain;
 mod entities;

@@ -11,6 +11,7 @@ mod bulk;
 pub mod canary;
 mod cart;
 mod cli;
+pub mod connections;
 pub mod consumers;
 mod crash;
 mod deploy;
