@@ -26,11 +26,13 @@ import { WorkflowEntity, workflowMethods } from "./workflow/instance.js";
  * The functions that a class has to have for a service. `C` is the context that they get. A live method has none, and a
  * connection has three.
  */
-export type Handlers<S extends Service, C> = {
+export type Handlers<S extends Service, C> = UnaryHandlers<S, C> & ConnectionHandlers<S, C>;
+
+type UnaryHandlers<S extends Service, C> = {
   [K in keyof S as S[K] extends Method ? (S[K] extends { readonly streamsResponse: true } ? never : K) : never]: S[K] extends Method<infer I, infer O>
     ? (context: C, command: I) => Reply<O> | (C extends ReplicatedContext ? Nothing : never)
     : never;
-} & ConnectionHandlers<S, C>;
+};
 
 /**
  * The functions that the class of an action has to have. A streamed request is an AsyncIterable; a method that streams its
@@ -53,7 +55,7 @@ const OWN_METHODS = ["apply", "snapshot", "restore"] as const;
 type EventSourcedClass<S extends Service, C, Own> = [Extract<keyof S, (typeof OWN_METHODS)[number]>] extends [never]
   ? Handlers<S, C> & Own
   : Omit<Handlers<S, C>, keyof Own> &
-      Omit<Own, keyof S> & { [K in keyof Handlers<S, C> & keyof Own & string as `${K}_`]?: Handlers<S, C>[K] };
+      Omit<Own, keyof S> & { [K in keyof UnaryHandlers<S, C> & keyof Own & string as `${K}_`]?: UnaryHandlers<S, C>[K] };
 
 /** The settings of every kind. */
 export interface Settings {
