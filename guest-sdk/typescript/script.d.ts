@@ -3,3 +3,30 @@ declare module "*?script" {
   const script: string;
   export default script;
 }
+
+// Files that a function can import as data.
+
+declare module "*.html" {
+  const text: string;
+  export default text;
+}
+
+declare module "*.txt" {
+  const text: string;
+  export default text;
+}
+
+declare module "*.sql" {
+  const text: string;
+  export default text;
+}
+
+declare module "*?raw" {
+  const text: string;
+  export default text;
+}
+
+declare module "*.bin" {
+  const bytes: ArrayBuffer;
+  export default bytes;
+}

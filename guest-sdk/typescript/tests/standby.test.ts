@@ -13,7 +13,8 @@ import { Bundler } from "../dist/build/bundle.js";
 import { readProject } from "../dist/build/project.js";
 import { StatementCache } from "../dist/build/statements.js";
 import { PieceResults } from "../dist/build/syntax.js";
-import { entity, type Files, writeProject } from "./project.js";
+import { templateOf } from "../dist/build/template.js";
+import { build, entity, type Files, writeProject } from "./project.js";
 
 function projectOf(files: Files): string {
   const dir = mkdtempSync(join(tmpdir(), "stead-standby-"));
@@ -33,6 +34,27 @@ function newBundler(): Bundler {
   const bundler = new Bundler({ isStandby: true });
   onTestFinished(() => bundler.end());
   return bundler;
+}
+
+function standbyIn(dir: string) {
+  const log = openSync(join(dir, "log"), "a");
+  const task = ["build", "--descriptors", "descriptors", "--out", "out.wasm", "--standby"];
+  const builder = spawn(process.execPath, ["node_modules/@stead/sdk/bin/build.js", ...task], {
+    cwd: dir,
+    stdio: ["pipe", "pipe", log],
+  });
+  closeSync(log);
+  onTestFinished(() => void builder.kill());
+  const responses = createInterface({ input: builder.stdout! })[Symbol.asyncIterator]();
+  const buildAfter = async (files: Files): Promise<string> => {
+    edit(dir, { ...files, log: "" });
+    builder.stdin!.write("stay\n");
+    let response = "";
+    while (response === "") response = (await responses.next()).value;
+    const said = readFileSync(join(dir, "log"), "utf8");
+    return said + response;
+  };
+  return { builder, buildAfter };
 }
 
 const CALL = "(function({a=1,b}){return`${{a}}`})(c)";
@@ -145,23 +167,11 @@ test("one builder reports each warning and error, and builds their corrections",
     "node_modules/counted/index.d.ts": "export const count: number;",
     "src/index.js": `import "./typed.ts";\n${entity("add() {}", "read() {}")}`,
   });
-  const log = openSync(join(dir, "log"), "a");
-  const task = ["build", "--descriptors", "descriptors", "--out", "out.wasm", "--standby"];
-  const builder = spawn(process.execPath, ["node_modules/@stead/sdk/bin/build.js", ...task], {
-    cwd: dir,
-    stdio: ["pipe", "pipe", log],
-  });
-  closeSync(log);
-  onTestFinished(() => void builder.kill());
-  const responses = createInterface({ input: builder.stdout! })[Symbol.asyncIterator]();
+  const { builder, buildAfter } = standbyIn(dir);
   const saidAfter = async (files: Files): Promise<string> => {
-    edit(dir, { ...files, log: "" });
-    builder.stdin!.write("stay\n");
-    let response = "";
-    while (response === "") response = (await responses.next()).value;
-    const said = readFileSync(join(dir, "log"), "utf8");
+    const said = await buildAfter(files);
     expect(said).toContain("the package counted refers to WebSocket");
-    return said + response;
+    return said;
   };
   const typed = (code: string) => ({ "src/typed.ts": `import { count } from "counted";\n${code}` });
 
@@ -186,4 +196,34 @@ test("one builder reports each warning and error, and builds their corrections",
   rmSync(join(dir, "src/new.ts"));
   builder.stdin!.write("\n");
   expect(await once(builder, "exit")).toEqual([0, null]);
+});
+
+test("an edit keeps the compiled template, and runs and fails as a whole bundle does", async () => {
+  const filesWith = (text: string, version = 1): Files => ({
+    "node_modules/late/index.js": `console.log("late ${version}", globalThis.early); export const run = (code) => code();`,
+    "src/early.js": `import { hoisted } from "./index.js";
+      export class Failed extends Error { static of = () => new Failed("${text}"); }
+      globalThis.early = hoisted().next().value;`,
+    "src/index.js": `import { Failed } from "./early.js";
+      import { run } from "late";
+      export function* hoisted() { yield "${text}"; }
+      const { length } = String.raw\`${text}
+        more\`, named = () => {
+        throw Failed.of();
+      };
+      for (var round = 0; round < 2; round++) console.log(round, length, named.name, Failed.name, String(hoisted));
+      run(named);
+      export default [];`,
+  });
+  const dir = projectOf({});
+  const { buildAfter } = standbyIn(dir);
+  const bundler = newBundler();
+  const templates: string[] = [];
+  for (const files of [filesWith("first"), filesWith("a longer second"), filesWith("a longer second", 2)]) {
+    const said = await buildAfter(files);
+    expect(said).toMatch(/early.js:2.*index.js:6.*index.js:9/s);
+    expect(said).toBe(`${build(files).stderr}stead: failed`);
+    templates.push(templateOf(await bundler.bundle(readProject(dir)))!.script);
+  }
+  expect(templates.map((template) => templates.indexOf(template))).toEqual([0, 0, 2]);
 });

@@ -24,7 +24,7 @@ export function mayExportApp(tree: AnyNode, found: References, servesApps = fals
         if (seen.has(node.name)) return false;
         seen.add(node.name);
         // The names of the top level are unique in a bundle.
-        const values = assignments.flatMap(([target, value]) => (target?.type === "Identifier" && target.name === node.name && value ? [value] : []));
+        const values = assignments.filter(([target, value]) => target?.type === "Identifier" && target.name === node.name && value).map(([, value]) => value);
         return values.length > 0 && values.every(isOther);
       }
       default:

@@ -121,12 +121,24 @@ export function builtinImports({ inputs }: Metafile): string[] {
   return Object.entries(inputs).flatMap(([file, { imports }]) => imports.flatMap(({ path }) => (path.startsWith(`${NAMESPACE}:`) ? [`${file} ${path}`] : [])));
 }
 
+/** The modules that a bundle imports and that cannot work. */
+export function unavailableModules({ inputs }: Metafile): string[] {
+  const modules = Object.keys(inputs).filter((path) => path.startsWith(`${NAMESPACE}:`) && !path.endsWith(BY_REQUIRE));
+  return modules.filter((path) => !isAvailable(path.slice(NAMESPACE.length + 1)));
+}
+
 /** One for each file in the bundle that imports a module that cannot work. */
 function importWarnings({ inputs, outputs }: Metafile): PartialMessage[] {
   const isBundled = (file: string): boolean => Object.values(outputs).some((output) => output.inputs[file]?.bytesInOutput);
+  const importedByCode = new Set<string>();
+  for (const [file, { imports }] of Object.entries(inputs)) {
+    if (isBundled(file) && !file.startsWith(`${NAMESPACE}:`)) for (const { path } of imports) importedByCode.add(path);
+  }
   const texts = Object.entries(inputs).flatMap(([file, { imports }]) =>
     imports.flatMap(({ path }) => {
-      if (!path.startsWith(`${NAMESPACE}:`) || file.startsWith(`${NAMESPACE}:`) || !isBundled(file) || !isBundled(path)) return [];
+      if (!path.startsWith(`${NAMESPACE}:`) || file.startsWith(`${NAMESPACE}:`) || !isBundled(path)) return [];
+      // A file that only exports the module again leaves no code.
+      if (!isBundled(file) && importedByCode.has(path)) return [];
       const name = path.slice(NAMESPACE.length + 1).replace(BY_REQUIRE, "");
       const advice = adviceOn(name);
       return isAvailable(name) ? [] : [`${file} imports node:${name}, whose functions throw in a function${advice ? `: ${advice}` : ""}`];

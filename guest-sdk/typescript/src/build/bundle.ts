@@ -1,17 +1,21 @@
 // Joins the user's code, its packages and the SDK to one script that QuickJS evaluates.
 
+import { fileURLToPath } from "node:url";
 import type { AnyNode } from "acorn";
-import type { BuildFailure, Message, Plugin } from "esbuild";
+import type { BuildFailure, Message, Metafile, Plugin } from "esbuild";
 import type { Positions } from "../guest/stack.js";
 import type { Provided } from "../platform/provided.js";
-import { absenceWarnings } from "./absent.js";
+import { absences, absenceWarnings } from "./absent.js";
 import { mayExportApp } from "./apps.js";
-import { builtinImports, builtins, environmentWarnings } from "./builtins.js";
+import { builtinImports, builtins, environmentWarnings, unavailableModules } from "./builtins.js";
 import { classNames, withInsertions } from "./class-names.js";
+import { cloudflare, CLOUDFLARE_NAMESPACE, exportWarnings } from "./cloudflare.js";
+import { dataAdvice, dataFiles } from "./data-files.js";
 import { Failure, ToolLost } from "./failure.js";
 import { ended } from "./go-tools.js";
+import { honoAdapter } from "./hono-adapter.js";
 import { passwords } from "./passwords.js";
-import { isNeeded, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
+import { isNeeded, missingGlobals, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
 import type { Project } from "./project.js";
 import { references, referencesOutsidePlatform } from "./references.js";
 import { freshJsx, ScriptBuilder } from "./resolution.js";
@@ -20,12 +24,14 @@ import { type Insertion, Sources } from "./sources.js";
 import { StatementCache } from "./statements.js";
 import type { WasmFile } from "./wasm/file.js";
 import { IMPORT_GLOBAL, readWasmFiles, wasmAdvice, wasmImports, wasmNames } from "./wasm/plugin.js";
+import { WorkerdFiles } from "./workerd.js";
 
 export interface Bundle {
   code: string;
   /** This and `sources` are of the code before its classes got their names back. */
   tree: AnyNode;
   sources: Sources;
+  insertions: readonly Insertion[];
   positions: Positions;
   warnings: string[];
   wasm: WasmFile[];
@@ -39,6 +45,7 @@ export interface Bundle {
  */
 export class Bundler {
   readonly statements = new StatementCache();
+  readonly workerd = new WorkerdFiles((project, file) => this.lacksOf(project, file));
   private readonly chosen = new Set<Provided>();
   /** By project and entry. */
   private readonly builders = new Map<string, ScriptBuilder>();
@@ -53,6 +60,7 @@ export class Bundler {
 
   async bundle(project: Project): Promise<Bundle> {
     this.pages.forgetResults();
+    this.workerd.beginBundle();
     const parts = await readParts();
     for (;;) {
       const { code, tree, sources, said, wasm, imports, found, isComplete } = await this.pass(project, parts, entryOf(project, this.servesApps, this.importsWasm));
@@ -77,7 +85,8 @@ export class Bundler {
         const insertions = [...withoutLookahead(code), ...classNames(tree, sources)];
         if (this.importsWasm) found.globals.delete("WebAssembly");
         const all = [...said, ...environmentWarnings(tree, sources), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
-        return { code: withInsertions(code, insertions), tree, sources, positions: sources.positions(insertions), warnings: all, wasm: readWasmFiles(project, wasm, code) };
+        if (hasApp) all.push(...(await exportWarnings(project, tree, sources)));
+        return { code: withInsertions(code, insertions), tree, sources, insertions, positions: sources.positions(insertions), warnings: all, wasm: readWasmFiles(project, wasm, code) };
       }
       // Parts refer to further ones. To find those needs none of the project's packages, which may be megabytes.
       const platformOnly = `import "${PLATFORM_MODULE}";${this.servesApps ? `${IMPORT_APPS} functionsOf();` : ""}`;
@@ -97,11 +106,30 @@ export class Bundler {
     this.importsWasm = false;
   }
 
+  private async lacksOf(project: Project, file: string): Promise<string[] | undefined> {
+    const builder = builderOf(project, `import * as all from ${JSON.stringify(file)}; console.log(all);`, this.pages, []);
+    try {
+      const { code, sources, wasm, metafile } = await join(project, builder);
+      const tree = new StatementCache().parse(code);
+      const globals = missingGlobals(await readParts(), references(tree, sources)).map(([name]) => name);
+      if (wasm.length > 0) globals.push("WebAssembly");
+      const exports = [...absences(tree, sources).values()].flatMap((names) => [...names]);
+      // A package looks for Cloudflare's bindings there.
+      const bindings = Object.keys(metafile.inputs).filter((path) => path.startsWith(CLOUDFLARE_NAMESPACE));
+      return [...globals, ...exports, ...bindings, ...unavailableModules(metafile), ...unresolvedImports(metafile)];
+    } catch (error) {
+      if (error instanceof Failure) return undefined;
+      throw error;
+    } finally {
+      await builder.end();
+    }
+  }
+
   /** Adds the parts to which an entry and the chosen ones refer. */
   private async pass(project: Project, parts: readonly Provided[], entry: string) {
     const { chosen, builders } = this;
     const key = JSON.stringify([project, entry]);
-    if (!builders.has(key)) builders.set(key, builderOf(project, entry, platform(parts, chosen), this.pages));
+    if (!builders.has(key)) builders.set(key, builderOf(project, entry, this.pages, [platform(parts, chosen), this.workerd.plugin(project)]));
     const joined = await join(project, builders.get(key)!);
     const tree = this.statements.parse(joined.code);
     const found = references(tree, joined.sources);
@@ -111,6 +139,11 @@ export class Bundler {
   }
 }
 
+/** esbuild accepts them within a `try`. */
+function unresolvedImports({ outputs }: Metafile): string[] {
+  return Object.values(outputs).flatMap(({ imports }) => imports.map(({ path }) => path));
+}
+
 /** If an expression begins with a parenthesis, QuickJS first scans all of it in search of an arrow. After `void`, it does not. */
 function withoutLookahead(code: string): Insertion[] {
   const head = /^("use strict";)?(?=\(\(\)=>\{)/.exec(code);
@@ -118,16 +151,18 @@ function withoutLookahead(code: string): Insertion[] {
 }
 
 const IMPORT_APPS = 'import { functionsOf } from "@stead/sdk/guest/http";';
+const OTHER_HANDLERS = JSON.stringify(fileURLToPath(new URL("../platform/http/other-handlers.js", import.meta.url)));
+const CHECK_APPS = `import { warnOfOtherHandlers } from ${OTHER_HANDLERS}; warnOfOtherHandlers(entry.default);`;
 
 function entryOf(project: Project, servesApps: boolean, importsWasm: boolean): string {
   return `import "@stead/sdk/guest/prelude";${importsWasm ? IMPORT_GLOBAL : ""}
 import "${PLATFORM_MODULE}";
 import { serve } from "@stead/sdk/guest";
 import * as entry from ${JSON.stringify(`./${project.entry}`)};
-${servesApps ? `${IMPORT_APPS} serve(functionsOf(entry.default));` : "serve(entry.default);"}`;
+${servesApps ? `${IMPORT_APPS} ${CHECK_APPS} serve(functionsOf(entry.default));` : "serve(entry.default);"}`;
 }
 
-function builderOf(project: Project, contents: string, platform: Plugin, pages: PageScripts): ScriptBuilder {
+function builderOf(project: Project, contents: string, pages: PageScripts, more: Plugin[]): ScriptBuilder {
   return new ScriptBuilder({
     stdin: { contents, resolveDir: project.dir, sourcefile: "stead:entry" },
     absWorkingDir: project.dir,
@@ -143,12 +178,12 @@ function builderOf(project: Project, contents: string, platform: Plugin, pages: 
     sourcemap: "external",
     sourcesContent: false,
     logLevel: "silent",
-    plugins: [platform, wasmImports(project), scripts(project, pages), builtins(), passwords(), freshJsx()],
+    plugins: [honoAdapter(), dataFiles(project), cloudflare(), wasmImports(project), builtins(), passwords(), ...more, scripts(project, pages), freshJsx()],
   });
 }
 
 /** `said` are the warnings of our plugins. */
-async function join(project: Project, builder: ScriptBuilder): Promise<{ code: string; sources: Sources; said: string[]; wasm: string[]; imports: string[] }> {
+async function join(project: Project, builder: ScriptBuilder): Promise<{ code: string; sources: Sources; said: string[]; wasm: string[]; imports: string[]; metafile: Metafile }> {
   const result = await builder.build().catch((error: unknown) => {
     if (error instanceof Error && error.message.startsWith("The service ")) throw new ToolLost(ended("esbuild", error.message));
     throw error instanceof Error && "errors" in error ? new Failure((error as BuildFailure).errors.map(sentence).join("\n")) : error;
@@ -156,7 +191,7 @@ async function join(project: Project, builder: ScriptBuilder): Promise<{ code: s
   const file = (ending: string) => result.outputFiles.find(({ path }) => path.endsWith(ending))!.text;
   const said = result.warnings.filter(({ pluginName }) => pluginName).map(sentence);
   const code = file(".js");
-  return { code, sources: new Sources(project, code, JSON.parse(file(".js.map"))), said, wasm: wasmNames(result.metafile!), imports: builtinImports(result.metafile!) };
+  return { code, sources: new Sources(project, code, JSON.parse(file(".js.map"))), said, wasm: wasmNames(result.metafile!), imports: builtinImports(result.metafile!), metafile: result.metafile! };
 }
 
 function sentence({ text, location }: Message): string {
@@ -164,8 +199,8 @@ function sentence({ text, location }: Message): string {
   const missing = /^Could not resolve "(.*)"$/.exec(text)?.[1];
   // esbuild stumbles over the mark, or over the first zero.
   if (location?.line === 1 && location.lineText.includes("\0")) return `${location.file} is saved as UTF-16; save it as UTF-8`;
-  if (!missing) return `${place}${wasmAdvice(text) ?? text}`;
+  if (!missing) return `${place}${wasmAdvice(text) ?? dataAdvice(text) ?? text}`;
   if (/^(\.|\/)/.test(missing)) return `${place}there is no file "${missing}"`;
-  if (missing.startsWith("node:")) return `${place}a function has no module "${missing}"`;
+  if (/^(node|cloudflare):/.test(missing)) return `${place}a function has no module "${missing}"`;
   return `${place}the package "${missing}" is not installed; run \`npm install ${missing}\``;
 }

@@ -14,16 +14,19 @@ import { readLibrary } from "./library.js";
 const CONTRACT = "0.1.0";
 /** The stack is at the beginning of the memory. */
 const STACK_BYTES = 512 * 1024;
+const PAGE_BYTES = 64 * 1024;
 /** Their modules follow that of the engine, in the order of engine/build.rs. */
 const LIBRARIES = ["text", "crypto", "intl", "zones", "collator"].map((name) => `stead:library/${name}`);
 
 export const readEngine = (): Uint8Array => readFileSync(new URL("../engine.wasm", import.meta.url));
 
-export function evaluate(script: string, positions: Positions, unused: readonly string[], sdk: string, engine = readEngine()): { component: Uint8Array; printed: string } {
-  const component = withLibraries(engine, script);
-  const { exports, memory, heapBase, printed, put } = link(component);
+export function evaluate(script: string, positions: Positions, unused: readonly string[], sdk: string, engine = readEngine(), template?: string): { component: Uint8Array; printed: string } {
+  const component = withLibraries(engine, [script, template ?? ""]);
+  const linked = link(component);
+  const { exports, memory, heapBase, printed, put } = linked;
   let isLoaded: unknown;
   try {
+    if (template !== undefined) prepare(linked, engine, template);
     isLoaded = exports["load"]!(...put(new TextEncoder().encode(script)));
   } catch (error) {
     throw new Failure(`${printed.join("")}the code crashes when it is loaded: ${String(error)}${importedFrames(error)}`);
@@ -39,14 +42,27 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
   return { component: withMemory(noted, modules(noted)[0]!, contents), printed: printed.join("") };
 }
 
+/** The memory of an engine that has compiled the last template, and has run none of it. */
+let prepared: { engine: Uint8Array; template: string; memory: Uint8Array } | undefined;
+
+function prepare({ exports, memory, put }: Linked, engine: Uint8Array, template: string): void {
+  if (prepared?.template === template && Buffer.compare(prepared.engine, engine) === 0) {
+    memory.grow((prepared.memory.length - memory.buffer.byteLength) / PAGE_BYTES);
+    new Uint8Array(memory.buffer).set(prepared.memory);
+    return;
+  }
+  if (!exports["prepare"]!(...put(new TextEncoder().encode(template)))) throw new Error("QuickJS cannot compile a package; `stead build` says why");
+  prepared = { engine, template, memory: new Uint8Array(memory.buffer).slice() };
+}
+
 /** Those of a trap that are in .wasm files, whose functions `wasm/link.ts` has named. */
 function importedFrames(error: unknown): string {
   return Array.from(String((error as Error).stack).matchAll(/\n +at .*\.wasm: .*(?= \(wasm:)/g), ([frame]) => frame).join("");
 }
 
 /** Puts the libraries that a script names in their places. */
-function withLibraries(component: Uint8Array, script: string): Uint8Array {
-  for (const library of LIBRARIES.filter((library) => script.includes(library))) {
+function withLibraries(component: Uint8Array, scripts: string[]): Uint8Array {
+  for (const library of LIBRARIES.filter((library) => scripts.some((script) => script.includes(library)))) {
     component = withModule(component, placeOf(component, library), [readLibrary(library.split("/")[1]!)]);
   }
   return component;

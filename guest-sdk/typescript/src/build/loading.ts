@@ -9,7 +9,7 @@ import { Failure } from "./failure.js";
 const LOAD_MS_MAX = 60_000;
 
 /** What the thread is given, and what it answers. */
-export type Task = [script: string, positions: Positions, unused: readonly string[], sdk: string, engine?: Uint8Array];
+export type Task = [script: string, positions: Positions, unused: readonly string[], sdk: string, engine?: Uint8Array | undefined, template?: string | undefined];
 export type Done = { component: Uint8Array } | { failure: string };
 
 const startThread = () => new Worker(new URL("./worker.js", import.meta.url));

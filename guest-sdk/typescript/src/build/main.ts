@@ -23,6 +23,7 @@ import { Loader, type Task } from "./loading.js";
 import { type Project, readProject } from "./project.js";
 import { withPlainHandlerErrors } from "./handler-errors.js";
 import { buildOnRequest } from "./standby.js";
+import { type Template, templateOf } from "./template.js";
 import { typecheck } from "./typecheck.js";
 import { refuseUnsentCalls, unsentListWarnings, unusedMessageWarnings } from "./unsent.js";
 import { uses } from "./uses.js";
@@ -44,7 +45,7 @@ async function main(): Promise<void> {
   if (task === "generate") return void writeTypes(descriptors);
 
   silenceGoTools();
-  const tools = { bundler: new Bundler({ isStandby: standby }), loader: new Loader(), types: standby ? new WarmTypes(process.cwd()) : undefined };
+  const tools = { isStandby: standby, bundler: new Bundler({ isStandby: standby }), loader: new Loader(), types: standby ? new WarmTypes(process.cwd()) : undefined };
   const buildOnce = async () => writeFileSync(out!, await build(descriptors, tools));
   await (standby ? buildOnRequest(buildOnce) : buildOnce());
   tools.types?.end();
@@ -53,22 +54,30 @@ async function main(): Promise<void> {
 
 /** These keep the work of one build for the next. */
 interface Tools {
+  isStandby: boolean;
   bundler: Bundler;
   loader: Loader;
   types: WarmTypes | undefined;
 }
 
 /** Returns the component. The tools are idle afterwards, also if it fails. */
-async function build(descriptors: string, { bundler, loader, types }: Tools): Promise<Uint8Array> {
+async function build(descriptors: string, tools: Tools): Promise<Uint8Array> {
+  const { bundler, loader, types } = tools;
   const { project, set } = writeTypes(descriptors);
-  for (const warning of project.warnings) console.error(`warning: ${warning}`);
-  const bundled = bundler.bundle(project);
-  const ready = bundled.then((bundle) => {
-    const unused = [...unsentListWarnings(bundle), ...unusedMessageWarnings(bundle)];
-    for (const warning of [...bundle.warnings, ...unused]) console.error(`warning: ${warning}`);
-    return prepared(project, bundle, set);
-  });
-  const component = ready.then(async ({ task, optional }) => {
+  const said = new Set<string>();
+  const warn = (warning: string): void => {
+    if (!said.has(warning)) console.error(`warning: ${warning}`);
+    said.add(warning);
+  };
+  project.warnings.forEach(warn);
+  let bundled: Promise<Bundle> | undefined;
+  const wrongTypes = new AbortController();
+  const component = bundler.workerd.withFallback(project, warn, async (project) => {
+    bundled = bundler.bundle(project);
+    const bundle = await bundled;
+    [...bundle.warnings, ...unsentListWarnings(bundle), ...unusedMessageWarnings(bundle)].forEach(warn);
+    const { task, optional } = await prepared(project, bundle, set, tools.isStandby ? templateOf(bundle) : undefined);
+    wrongTypes.signal.throwIfAborted();
     return withSection(await loader.load(task), "stead:optional", optional.map((name) => `stead:function/${name}@0.1.0`).join(" "));
   });
   const loadEnded = component.catch(() => {});
@@ -76,10 +85,10 @@ async function build(descriptors: string, { bundler, loader, types }: Tools): Pr
     await typecheck(project.dir, types);
   } catch (error) {
     // An error in the types explains more than the failure to load that follows from it.
-    await ready.catch(() => {});
+    wrongTypes.abort();
     loader.cancel();
     await loadEnded;
-    throw error instanceof Failure ? new Failure(withPlainHandlerErrors(error.message, await bundled)) : error;
+    throw error instanceof Failure ? new Failure(withPlainHandlerErrors(error.message, await bundled!)) : error;
   }
   return component;
 }
@@ -92,18 +101,19 @@ function writeTypes(descriptors: string) {
 }
 
 /** Checks a bundle, and makes the script of it. */
-async function prepared(project: Project, bundle: Bundle, set: FileDescriptorSet): Promise<{ task: Task; optional: string[] }> {
+async function prepared(project: Project, bundle: Bundle, set: FileDescriptorSet, template?: Template): Promise<{ task: Task; optional: string[] }> {
   const { code, tree } = bundle;
   refuseFloatingWaits(bundle, tree);
   refuseUnsentCalls(bundle, tree);
   const methods = set.file.flatMap((file) => file.service.flatMap((service) => service.method.map(({ name }) => name)));
   const { unused, optional } = uses(tree, methods);
   const intl = code.includes("stead:intl/") ? (await import("./locales.js")).localeData(project, bundle) : "undefined";
-  return { task: taskOf(bundle, unused, set, intl), optional };
+  return { task: taskOf(bundle, unused, set, intl, template), optional };
 }
 
-function taskOf(bundle: Bundle, unused: string[], set: FileDescriptorSet, intl: string): Task {
-  const { code, positions, wasm } = bundle;
+function taskOf(bundle: Bundle, unused: string[], set: FileDescriptorSet, intl: string, template?: Template): Task {
+  const { code, wasm } = bundle;
+  const { positions } = template ?? bundle;
   const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
   const sdk = `stead-sdk-typescript/${version}`;
   const linked = wasm.length > 0 ? linkWasm(readEngine(), wasm) : undefined;
@@ -114,10 +124,14 @@ unused: ${JSON.stringify(unused)},
 literals: ${JSON.stringify(writtenLiterals(bundle))},
 intl: ${intl},${linked ? `\nwasm: ${linked.source},` : ""}
 sdk: "${sdk}" }`;
+  if (template) {
+    const script = `((built, fillings) => (engine, main) => main(engine, built, fillings))(${built}, ${JSON.stringify(template.fillings)})`;
+    return [script, positions, unused, sdk, linked?.engine, template.script];
+  }
   // The bundle begins in the second line, as `positions` says.
   const script = `((main, built) => (engine) => main(engine, built))(function ($engine, $built) {
 ${code}}, ${built})`;
-  return linked ? [script, positions, unused, sdk, linked.engine] : [script, positions, unused, sdk];
+  return [script, positions, unused, sdk, linked?.engine];
 }
 
 /** The host needs no comments, and each instance has the descriptors in its memory. */

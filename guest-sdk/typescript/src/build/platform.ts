@@ -50,18 +50,26 @@ export function platform(all: readonly Provided[], chosen: ReadonlySet<Provided>
 /** What servers have beyond the language. The build's own Node.js may be older than some of them. */
 const OF_SERVERS = ["WebAssembly", "Atomics", "WebSocket", "EventSource", "BroadcastChannel", "Temporal", "require", "__dirname", "__filename"];
 
+const OF_CLOUDFLARE = ["HTMLRewriter", "WebSocketPair", "caches"];
+
 /** The engine has these without a part. */
 const OF_THE_ENGINE = ["console", "performance", "queueMicrotask", "atob", "btoa"];
 
 const ONLY_WITH_FILES = 'has only if it imports a .wasm file; a package may do that with "stead": { "conditions": ["workerd"] } in package.json';
 
-/** One for each global of Node.js to which the code refers, and which a function does not have. */
-export function warnings(all: readonly Provided[], found: References): string[] {
-  const ofTheLanguage = new Set<string>(runInNewContext("Object.getOwnPropertyNames(globalThis)"));
-  const wanted = new Set([...Object.getOwnPropertyNames(globalThis).filter((name) => !ofTheLanguage.has(name)), ...OF_SERVERS]);
+let ofTheLanguage: Set<string> | undefined;
+
+/** The globals of Node.js or Cloudflare to which the code refers and which a function does not have, each with an owner. */
+export function missingGlobals(all: readonly Provided[], found: References): [name: string, owner: string][] {
+  const standard = (ofTheLanguage ??= new Set<string>(runInNewContext("Object.getOwnPropertyNames(globalThis)")));
+  const ofNode = Object.getOwnPropertyNames(globalThis).filter((name) => !standard.has(name));
+  const wanted = new Set([...ofNode, ...OF_SERVERS, ...OF_CLOUDFLARE]);
   const present = new Set([...OF_THE_ENGINE, ...all.flatMap(({ globals = [] }) => globals)]);
-  return [...found.globals]
-    .filter(([name]) => wanted.has(name) && !present.has(name))
+  return [...found.globals].filter(([name]) => wanted.has(name) && !present.has(name));
+}
+
+export function warnings(all: readonly Provided[], found: References): string[] {
+  return missingGlobals(all, found)
     .map(([name, owner]) => `${owner} refers to ${name}, which a function ${name === "WebAssembly" ? ONLY_WITH_FILES : "does not have: using it throws a ReferenceError"}`)
     .sort();
 }

@@ -196,7 +196,7 @@ function declaredBy(node: AnyNode): (AnyNode | null | undefined)[] {
   }
 }
 
-function namesIn(pattern: AnyNode | null | undefined): string[] {
+export function namesIn(pattern: AnyNode | null | undefined): string[] {
   switch (pattern?.type) {
     case "Identifier":
       return [pattern.name];

@@ -6,8 +6,8 @@ import { type BuildContext, type BuildFailure, type BuildOptions, type BuildResu
 const RESOLUTION: BuildOptions = {
   // The files for browsers use `fetch` and `crypto.subtle`, where those for Node.js use sockets and files.
   platform: "browser",
-  // `stead` selects the engine's codec, and `worker` the files that need no DOM. Those for `workerd` may import modules that only
-  // Cloudflare has. esbuild adds `module` only if it is given no conditions.
+  // `stead` selects the engine's codec, and `worker` the files that need no DOM. `workerd.ts` decides on those for `workerd`.
+  // esbuild adds `module` only if it is given no conditions.
   conditions: ["stead", "worker", "module"],
   define: {
     "process.env.NODE_ENV": '"production"',
@@ -19,6 +19,11 @@ const RESOLUTION: BuildOptions = {
   },
   supported: { "import-meta": false, "dynamic-import": false },
 };
+
+export function withResolution(options: BuildOptions): BuildOptions {
+  const conditions = [...RESOLUTION.conditions!, ...(options.conditions ?? [])];
+  return { ...options, ...RESOLUTION, conditions, define: { ...options.define, ...RESOLUTION.define } };
+}
 
 /** esbuild allows a top-level `await` only in a module. This makes a script of it, which waits while it is loaded. */
 const AWAITING: BuildOptions = {
@@ -53,7 +58,7 @@ export class ScriptBuilder {
   private awaiting: Promise<BuildContext<{ write: false }>> | undefined;
 
   constructor(options: BuildOptions) {
-    this.options = { ...options, ...RESOLUTION, conditions: [...RESOLUTION.conditions!, ...(options.conditions ?? [])], define: { ...options.define, ...RESOLUTION.define } };
+    this.options = withResolution(options);
     this.context = context({ ...this.options, format: "iife", write: false });
   }
 

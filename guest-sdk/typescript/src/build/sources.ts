@@ -2,7 +2,7 @@
 
 import { join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
-import { decode } from "@jridgewell/sourcemap-codec";
+import { decode, type SourceMapMappings } from "@jridgewell/sourcemap-codec";
 import type { AnyNode } from "acorn";
 import type { Positions } from "../guest/stack.js";
 import type { Project } from "./project.js";
@@ -36,20 +36,22 @@ interface Run {
 
 export class Sources {
   private readonly runs: Run[] = [];
-  /** By offset, the names that the bundler has changed. */
-  private readonly originalNames = new Map<number, string>();
+  private readonly segments: SourceMapMappings;
+  private readonly names: string[];
   private readonly lineOffsets = [0];
 
   constructor(project: Project, code: string, map: { sources: string[]; names: string[]; mappings: string }) {
     const sources = map.sources.map((source) => sourceAt(project, join(project.dir, "out", source)));
     for (const { index } of code.matchAll(/\n/g)) this.lineOffsets.push(index + 1);
     let last: Run | undefined;
-    for (const [number, segments] of decode(map.mappings).entries()) {
+    this.segments = decode(map.mappings);
+    this.names = map.names;
+    for (const [number, segments] of this.segments.entries()) {
       for (const segment of segments) {
-        const [offset, source] = [this.lineOffsets[number]! + segment[0], sources[segment[1] ?? 0]!];
+        const offset = this.lineOffsets[number]! + segment[0];
+        const source = sources[segment[1] ?? 0]!;
         const line = source.isOwn ? (segment[2] ?? 0) + 1 : 0;
         if (last?.source !== source || last.line !== line) this.runs.push((last = { offset, source, line }));
-        if (segment.length === 5) this.originalNames.set(offset, map.names[segment[4]]!);
       }
     }
   }
@@ -83,7 +85,14 @@ export class Sources {
   }
 
   originalNameOf(node: AnyNode): string | undefined {
-    return this.originalNames.get(node.start);
+    const line = lastWhere(this.lineOffsets, (offset) => offset <= node.start);
+    const column = node.start - this.lineOffsets[line]!;
+    const segments = this.segments[line] ?? [];
+    for (let at = lastWhere(segments, (segment) => segment[0] <= column); segments[at]?.[0] === column; at--) {
+      const name = segments[at]![4];
+      if (name !== undefined) return this.names[name];
+    }
+    return undefined;
   }
 
   /** The lines of the user's own files in the bundle with these insertions. Lines count from 1, and the bundle begins in the second one. */
@@ -112,11 +121,15 @@ export class Sources {
 
 /** The index of the last one that does not begin after the offset, or -1. */
 function lastUpTo(sorted: readonly { offset: number }[], offset: number): number {
+  return lastWhere(sorted, (item) => item.offset <= offset);
+}
+
+function lastWhere<T>(sorted: readonly T[], isEarly: (item: T) => boolean): number {
   let low = 0;
   let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (sorted[middle]!.offset <= offset) low = middle + 1;
+    if (isEarly(sorted[middle]!)) low = middle + 1;
     else high = middle;
   }
   return low - 1;
@@ -125,7 +138,7 @@ function lastUpTo(sorted: readonly { offset: number }[], offset: number): number
 function sourceAt(project: Project, path: string): Source {
   const name = relative(project.dir, path).split(sep).join("/");
   if (path.startsWith(PLATFORM)) return { name, isOwn: false, owner: PLATFORM_OWNER };
-  if (path.startsWith(SDK) || name.startsWith(`${project.generated}/`) || /stead(-node|-wasm)?:/.test(name)) return { name, isOwn: false, owner: undefined };
+  if (path.startsWith(SDK) || name.startsWith(`${project.generated}/`) || /stead(-\w+)?:/.test(name)) return { name, isOwn: false, owner: undefined };
   const inPackage = /^(?:.*\/)?node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(name)?.[1];
   return { name, isOwn: !inPackage, owner: inPackage ? `the package ${inPackage}` : name };
 }

@@ -1,6 +1,6 @@
 // Reads the syntax of a bundle, for the checks of the build.
 
-import type { AnyNode } from "acorn";
+import type { AnyNode, Statement } from "acorn";
 
 /** A statement at the top of a bundle, or the code around those. A statement is the same object in each bundle that has it. */
 export interface Piece {
@@ -15,6 +15,12 @@ const pieces = new WeakMap<AnyNode, Piece[]>();
 export function divide(tree: AnyNode, statements: readonly Piece[]): void {
   const roots = new Set(statements.map(({ root }) => root));
   pieces.set(tree, [{ root: tree, nodes: within(tree, (node) => roots.has(node)) }, ...statements.toReversed()]);
+}
+
+/** Those at the top of a bundle, in their order. */
+export function statementsOf(tree: AnyNode): Statement[] {
+  const [, ...statements] = pieces.get(tree)!;
+  return statements.map(({ root }) => root as Statement).reverse();
 }
 
 /** The results of one analysis for the pieces of bundles. */

@@ -8,7 +8,6 @@ import { type InEngine, inEngine } from "../platform/harness.js";
 import { outcomeOf } from "../platform/shown.js";
 
 const read = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8");
-const FOR_WORKERD = { "package.json": '{ "type": "module", "stead": { "conditions": ["workerd"] } }' };
 const tested: string[] = [];
 
 for (const file of ["data", "time", "services", "compiled"]) {
@@ -19,7 +18,7 @@ for (const file of ["data", "time", "services", "compiled"]) {
   if (file === "data" && process.env["STEAD_TEST_LONG"] !== "1") continue;
   describe(file, () => {
     let engine: InEngine;
-    beforeAll(() => void (engine = inEngine(url, file === "compiled" ? FOR_WORKERD : {})), 300_000);
+    beforeAll(() => void (engine = inEngine(url)), 300_000);
     test.each(Object.keys(cases))("%s works as in Node", async (name) => {
       const wanted = await outcomeOf(cases[name]);
       expect(wanted).toHaveProperty("value");

@@ -40,7 +40,6 @@ describe("what a function does not have", () => {
     ["util.parseArgs", ""],
     ["zlib.brotliCompressSync", ""],
     ["process.exit", ": return, or throw"],
-    ["AsyncLocalStorage.run", ": pass the value"],
     ['require("a") of createRequire', ": use `import`"],
   ])("%s can be imported, and throws an error that names it", (name, advice) => {
     expect(engine.run("use", name)).toEqual({ thrown: "Error", message: expect.stringContaining(`${name} is not available in a function${advice}`) });
@@ -54,7 +53,7 @@ describe("what a function does not have", () => {
     expect([...engine.stderr.matchAll(/(unavailable\.c?js) refers to (.*), which/g)].map(([, file, names]) => `${file}: ${names}`)).toEqual([
       "unavailable.js: WebAssembly",
       "unavailable.cjs: os.hostname, os.uptime",
-      'unavailable.js: DecompressionStream("brotli"), async_hooks.AsyncLocalStorage, process.exit, util.parseArgs, zlib.brotliCompressSync',
+      'unavailable.js: DecompressionStream("brotli"), module.createRequire, process.exit, util.parseArgs, zlib.brotliCompressSync',
     ]);
     expect(engine.run("brotli")).toMatchObject({ message: expect.stringContaining("brotli") });
     expect(engine.run("webAssembly")).toEqual({ thrown: "ReferenceError", message: "WebAssembly is not defined" });

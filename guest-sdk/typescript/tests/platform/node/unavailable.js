@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import { exec } from "child_process";
 import fs, { readFileSync } from "node:fs";
 import https from "node:https";
@@ -11,7 +10,7 @@ import { hostname } from "./unavailable.cjs";
 
 // Packages do such things while they are loaded.
 class Connection extends Socket {}
-const [agent, storage, require] = [new https.Agent({ keepAlive: true }), new AsyncLocalStorage(), createRequire(import.meta.url)];
+const [agent, require] = [new https.Agent({ keepAlive: true }), createRequire(import.meta.url)];
 
 const USES = {
   "fs.readFileSync": () => readFileSync("a", fs.constants.O_RDONLY),
@@ -23,7 +22,6 @@ const USES = {
   "zlib.brotliCompressSync": () => zlib.brotliCompressSync("a"),
   "util.parseArgs": () => parseArgs(),
   "process.exit": () => process.exit(),
-  "AsyncLocalStorage.run": () => storage.run(1, () => {}),
   'require("a") of createRequire': () => require("a"),
 };
 

@@ -1,0 +1,46 @@
+// `import page from "./page.html"` gives a file's contents, with the endings of Cloudflare Workers and the suffix of Vite.
+
+import { isUtf8 } from "node:buffer";
+import { readFile } from "node:fs/promises";
+import { join, relative } from "node:path";
+import type { OnLoadResult, Plugin } from "esbuild";
+import type { Project } from "./project.js";
+
+const RAW = "?raw";
+const NAMESPACE = "stead-text";
+
+export function dataFiles({ dir }: Project): Plugin {
+  return {
+    name: "data",
+    setup(build) {
+      build.onResolve({ filter: /\?raw$/ }, async ({ path, kind, resolveDir }) => {
+        const found = await build.resolve(path.slice(0, -RAW.length), { kind, resolveDir });
+        // Without a result, esbuild says which import has no file.
+        return found.namespace === "file" ? { path: relative(dir, found.path), namespace: NAMESPACE } : undefined;
+      });
+      build.onLoad({ filter: /./, namespace: NAMESPACE }, ({ path }) => asText(dir, join(dir, path)));
+      build.onLoad({ filter: /\.(html|txt|sql|bin)$/, namespace: "file" }, ({ path, with: attributes }) => {
+        if ("type" in attributes) return undefined;
+        return path.endsWith(".bin") ? asBuffer(path) : asText(dir, path);
+      });
+    },
+  };
+}
+
+/** In place of esbuild's error about a file with another ending. */
+export function dataAdvice(error: string): string | undefined {
+  const file = /^No loader is configured for ".*" files: (.*)$/.exec(error)?.[1];
+  if (file === undefined) return undefined;
+  return `${file} is not code; add ${RAW} to the import for its text, or give it the ending .bin for its bytes`;
+}
+
+async function asText(dir: string, file: string): Promise<OnLoadResult> {
+  const contents = await readFile(file);
+  const text = `${relative(dir, file)} is not UTF-8, so some of its characters are lost; save it as UTF-8`;
+  return { contents, loader: "text", warnings: isUtf8(contents) ? [] : [{ text }] };
+}
+
+async function asBuffer(file: string): Promise<OnLoadResult> {
+  const bytes = `Uint8Array.fromBase64("${await readFile(file, "base64")}")`;
+  return { contents: `export default /* @__PURE__ */ (() => ${bytes}.slice().buffer)();` };
+}
