@@ -14,6 +14,8 @@ use crate::{cargo, clients, guests, sources, steps, tools};
 const EXAMPLES: &str = "examples/typescript";
 /// The packages of the manual's table. The examples use some of them.
 const PACKAGES: &str = "guest-sdk/typescript/tests/packages";
+/// The manual's recipes for frameworks, whose packages only long tests need.
+pub const FRAMEWORKS: &str = "guest-sdk/typescript/tests/frameworks";
 
 pub fn sdk() -> PathBuf {
     tools::root().join("guest-sdk/typescript")
@@ -38,6 +40,14 @@ pub fn install_tested_packages() -> anyhow::Result<()> {
     clients::once("typescript", done, &package, &modules, || clients::npm_install(&dir))?;
     let from_examples = Path::new("../..").join(PACKAGES).join("node_modules");
     link(&from_examples, &tools::root().join(EXAMPLES).join("node_modules"))
+}
+
+pub fn install_frameworks() -> anyhow::Result<()> {
+    let dir = tools::root().join(FRAMEWORKS);
+    let package = dir.join("package.json");
+    let modules = dir.join("node_modules");
+    let done = "installed the manual's frameworks from npm";
+    clients::once("typescript", done, &package, &modules, || clients::npm_install(&dir))
 }
 
 /// The SDK's compiler.

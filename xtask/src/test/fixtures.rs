@@ -66,6 +66,7 @@ pub fn programs_of(name: &str) -> anyhow::Result<Vec<&'static Program>> {
         "kafka" | "kafka-oldest" => vec![&programs::JAVA, &programs::MAVEN],
         "packages" | "python" | "python-packages" => vec![&programs::PYTHON_VENV],
         HOST_WITH_SDK | "typescript" => TYPESCRIPT.programs.to_vec(),
+        "typescript-frameworks" => vec![&programs::NODE],
         "typescript-packages" => vec![&programs::NODE, &programs::ADDON_TOOLS],
         guest => guests::named(guest)?.programs().to_vec(),
     })
@@ -154,6 +155,7 @@ impl Fixtures {
             "python-packages" => python::install_packages(),
             "release" => link_newest_release(),
             "typescript" => typescript::install(),
+            "typescript-frameworks" => typescript::install_frameworks(),
             "typescript-packages" => typescript::install_tested_packages(),
             guest => {
                 let guest = guests::named(guest)?;

@@ -81,6 +81,9 @@ fn vitest(file: &str) -> Test {
     if text.contains("packages") {
         needs.push("typescript-packages".into());
     }
+    if file.starts_with(typescript::FRAMEWORKS) {
+        needs.push("typescript-frameworks".into());
+    }
     needs.extend(guests);
     Test {
         name: file.into(),
