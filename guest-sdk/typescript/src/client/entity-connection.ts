@@ -68,7 +68,10 @@ export class EntityConnection<I extends object, O extends object> {
       throw new ConnectError("the connection is not open; check isOpen, or await ready()", Code.Unavailable);
     }
     if (this.socket.bufferedAmount > UNSENT_BYTES_MAX) {
-      throw new ConnectError(`over ${UNSENT_BYTES_MAX} bytes wait to be sent; send more slowly`, Code.ResourceExhausted);
+      throw new ConnectError(
+        `over ${UNSENT_BYTES_MAX} bytes wait to be sent; send more slowly`,
+        Code.ResourceExhausted,
+      );
     }
     this.socket.send(this.method.request.encode(message) as Uint8Array<ArrayBuffer>);
   }

@@ -49,7 +49,9 @@ export function whyRefused({ url, heartbeatMs }: Settings, connection: Connectio
       return until(signal, first).then(unexplained, (error: unknown) => error);
     }
     const headers: Record<string, string> = attempt.token ? { authorization: `Bearer ${attempt.token}` } : {};
-    const response = await fetch(url + path, { signal, headers, credentials: "include", cache: "no-store", redirect: "manual" }).catch(() => undefined);
+    // Without TLS, the host tells the origin of a GET by its referrer.
+    const init: RequestInit = { signal, headers, credentials: "include", cache: "no-store", redirect: "manual", referrerPolicy: "origin" };
+    const response = await fetch(url + path, init).catch(() => undefined);
     if (!response || response.ok) return unexplained();
     // A browser shows a redirect, which usually leads to a login, with the status 0.
     if (response.status < 400) return new ConnectError(`${path} redirects, which a WebSocket cannot follow`, Code.Unauthenticated);
