@@ -10,6 +10,7 @@ use crate::limits::{CONNECTION_ENTRY_BYTES, CONNECTIONS_PER_ENTITY_MAX};
 use crate::request::ConnectionTurn;
 use stead_common::{FailureOrigin, Status, text};
 use stead_journal::CONNECTION_ROW;
+use stead_registry::Kind;
 use stead_registry::kind::Decision;
 use stead_wasm::connection_calls::{
     ConnectionCall, ConnectionCalls, ConnectionView, EntityConnection,
@@ -74,6 +75,9 @@ impl Turn<'_> {
         decision: &mut Decision,
         mut calls: ConnectionCalls,
     ) -> Result<Option<Box<ConnectionDispatch>>, Box<TurnOutcome>> {
+        if self.service.kind == Kind::Workflow {
+            return Err(crashed("a workflow has no connections; call an entity that has".into()));
+        }
         let view = self.connections.take().unwrap_or_default();
         if decision.timers.iter().any(|update| update.name.starts_with(CONNECTION_ROW)) {
             return Err(crashed(format!(
