@@ -123,7 +123,7 @@ fn run_turn<E: 'static, S: Timed<E>, C, R: Message + Default + 'static>(
         Ok(Answer::Forward(_)) => {
             panic!("the handler of a connection cannot forward; add an effect")
         }
-        Ok(Answer::Reply(reply)) if was_open && own.phase != ClientPhase::Closing => {
+        Ok(Answer::Reply(reply)) if was_open => {
             own.received.push(reply.encode_to_vec());
         }
         Err(rejection) if was_open => {

@@ -80,6 +80,12 @@ test("a rejection sends nothing and ends its connection, which has a close only 
   expect(() => ada.send({})).toThrow("the connection has ended: no");
 });
 
+test("a turn that closes its own connection still replies", () => {
+  const { ada } = occupied();
+  ada.send({ text: "kick" });
+  expect([ada.isOpen, heard(ada)]).toEqual([false, ["kick", "ada in a"]]);
+});
+
 test("an atomic command sends and closes only if all its calls are accepted", () => {
   const { room, ada, bob } = occupied();
   const home = valueScenario(Room, "home").withParticipants(room);

@@ -123,6 +123,19 @@ impl ConnectionCalls {
         }
     }
 
+    /// Sends the reply of a connection's turn. A handler returns it last, so it overtakes the turn's own close.
+    pub fn reply(&mut self, view: &ConnectionView, payload: Bytes) {
+        let Some((own, connection)) = &view.own else { return };
+        if !self.admit(payload.len()) || connection.has_ended {
+            return;
+        }
+        let is_close =
+            |call: &ConnectionCall| matches!(call, ConnectionCall::Close { id, .. } if id == own);
+        let at = self.calls.iter().position(is_close).unwrap_or(self.calls.len());
+        let method = connection.method.clone();
+        self.calls.insert(at, ConnectionCall::Send { id: own.clone(), method, payload });
+    }
+
     pub(crate) fn broadcast(&mut self, method: String, payload: Bytes, mut except: Vec<String>) {
         let id_bytes: usize = except.iter().map(|id| id.len() + size_of::<String>()).sum();
         if self.admit(method.len() + payload.len() + id_bytes) {
@@ -201,6 +214,18 @@ mod tests {
         assert!(matches!(calls.calls[..], [ConnectionCall::Close { .. }]));
         let closed = view.find("new", &calls).unwrap();
         assert!(closed.has_ended && closed.attachment == "ada");
+    }
+
+    #[test]
+    fn a_reply_leaves_before_the_close_of_its_own_turn() {
+        let view = view();
+        let mut calls = ConnectionCalls::default();
+        calls.close(&view, "new", Status::aborted("go"));
+        calls.reply(&view, "bye".into());
+        assert!(matches!(
+            calls.calls[..],
+            [ConnectionCall::Send { .. }, ConnectionCall::Close { .. }]
+        ));
     }
 
     #[test]

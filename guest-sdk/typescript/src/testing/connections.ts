@@ -58,6 +58,13 @@ export class FakeConnections implements HostConnections {
     if (held) end(held, "closing", code === 0 ? undefined : new Rejection(code as Code, reason));
   }
 
+  /** The reply of a connection's turn arrives even if that turn has closed the connection. */
+  reply(payload: Uint8Array): void {
+    if (!this.current || this.current.phase === "closed") return;
+    this.count(payload.length);
+    this.current.inbox.push(payload);
+  }
+
   add(method: string, runClose: () => void): Held {
     const id = `connection-${this.held.size + 1}`;
     const held: Held = { id, method, attachment: NO_BYTES, phase: "open", error: undefined, inbox: [], runClose };

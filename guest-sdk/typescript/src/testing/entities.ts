@@ -86,8 +86,7 @@ export abstract class EntityScenario<C extends Class> {
       const clock = invocation.hasTime ? { nowMs: invocation.nowMs } : undefined;
       const handled = { ...(within(clock, () => host.during(() => entity.handle(command))) as Handled) };
       const { answer, effects, timers } = handled;
-      const { current } = host.connections;
-      if (current && answer.tag === "reply") host.connections.send(current.id, answer.val);
+      if (answer.tag === "reply") host.connections.reply(answer.val);
       return { happened: { ...common, result: answer, effects, timers, together: host.together }, handled };
     } catch (error) {
       undoConnections();

@@ -38,6 +38,7 @@ class FakeConnections:
     def __init__(self, clients: dict[str, FakeClient], own_id: str | None) -> None:
         self.clients = {key: replace(client) for key, client in clients.items()}
         self._own_id = own_id
+        self._was_open = own_id is not None and self._is_open(own_id)
         self._changes = 0
         self._sent_bytes = 0
         self._attached_bytes = 0
@@ -80,8 +81,9 @@ class FakeConnections:
             return
         if isinstance(answer, Forwarded):
             raise TypeError("the handler of a connection cannot forward; add an effect")
-        if isinstance(answer, Reply):
-            self.send(self._own_id, answer.value)
+        # The reply arrives even if its turn has closed the connection.
+        if isinstance(answer, Reply) and self._was_open:
+            self.clients[self._own_id].received += (answer.value,)
 
     def _deliver(self, ids: list[str], payload: bytes) -> None:
         self._changes += 1

@@ -84,9 +84,9 @@ impl Turn<'_> {
                 "a timer's name begins with {CONNECTION_ROW}, which the host keeps for itself"
             )));
         }
-        if let Some((id, _)) = &view.own {
+        if view.own.is_some() {
             match std::mem::replace(&mut decision.answer, Answer::None) {
-                Answer::Reply(reply) => calls.send(&view, id, reply),
+                Answer::Reply(reply) => calls.reply(&view, reply),
                 Answer::Forward(_) => {
                     return Err(crashed(
                         "a turn of a connection cannot forward; use an effect".into(),
