@@ -4,7 +4,7 @@ import { utf8 } from "#codec";
 import { engine } from "../../guest/engine.js";
 import { Blob, contentsOf } from "./blob.js";
 import { DECODED } from "./decoded.js";
-import { noteLength } from "./lengths.js";
+import { noteBranches, noteLength } from "./lengths.js";
 import type { Fields } from "./fields.js";
 import { FormData, formWith } from "./form-data.js";
 import type { Headers } from "./headers.js";

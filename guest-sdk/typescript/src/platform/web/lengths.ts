@@ -11,6 +11,11 @@ export function noteLength(length: string | null, stream: object | null): void {
   owners.set(length, new WeakSet([stream]));
 }
 
+/** The two branches of a cloned body have its bytes. */
+export function noteBranches(stream: object, kept: object, given: object): void {
+  for (const streams of owners.values()) if (streams.has(stream)) streams.add(kept).add(given);
+}
+
 export function isLengthOfOther(length: string | null, stream: object): boolean {
   return length !== null && owners.get(length)?.has(stream) === false;
 }
