@@ -1,4 +1,4 @@
-// Connections in the SDK and its test kit, beyond the tests of examples/typescript/chat.
+// Connections in the SDK and its test kit, beyond the tests of the chat example.
 
 import { expect, test } from "vitest";
 import { Code, Rejection, value } from "../src/index.js";
