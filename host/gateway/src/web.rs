@@ -260,7 +260,7 @@ impl<'a> WebExchange<'a> {
         pending: Option<PendingPreflight>,
     ) -> Result<Response<Body>, Status> {
         let Self { edge, remote, .. } = *self;
-        let head = request_head::read(parts, remote, self.scheme, edge)?;
+        let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts, edge.port)?;
         let address = remote.client_address(&parts.headers);
         let visit = HandlerVisit { address, body_bytes: 0, is_head: false, is_preflight: is_free };
         let request = self.request(handler, &head, self.metadata.clone());
@@ -277,7 +277,7 @@ impl<'a> WebExchange<'a> {
             return Box::pin(self.call_with_preflight(handler, parts)).await;
         }
         let MountedHandler { settings, method, .. } = handler;
-        let head = request_head::read(parts, remote, self.scheme, edge)?;
+        let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts, edge.port)?;
         let address = remote.client_address(&parts.headers);
         if let Some(tokens) = &edge.options.tokens
             && parts.headers.contains_key(AUTHORIZATION)

@@ -13,7 +13,6 @@ use stead_proto::web::v1::{HandlerRequest, Header};
 
 use crate::pages::{AllowedHosts, split_port};
 use crate::remote::{RemoteEnd, X_FORWARDED_HOST, is_forwarded};
-use crate::server::Edge;
 use stead_common::Status;
 use stead_runtime::action::{is_kept_from_handlers, is_named_in};
 
@@ -36,10 +35,10 @@ pub fn read(
     parts: &Parts,
     remote: &RemoteEnd,
     scheme: &str,
-    edge: &Edge,
+    hosts: &AllowedHosts,
+    port: Option<u16>,
 ) -> Result<HandlerRequest, Status> {
-    let hosts = &edge.options.hosts;
-    let authority = authority(parts, remote, edge)?;
+    let authority = authority(parts, remote, hosts, port)?;
     let is_other_port = |value: &HeaderValue| {
         let usual = if scheme == "https" { 443 } else { 80 };
         *value != split_port(authority).1.unwrap_or(usual).to_string()
@@ -102,8 +101,12 @@ fn names_unlisted_host(name: &HeaderName, value: &HeaderValue, hosts: &AllowedHo
 }
 
 /// The handler makes a URL of it, so it must be no more than a name and a port.
-fn authority<'a>(parts: &'a Parts, remote: &RemoteEnd, edge: &'a Edge) -> Result<&'a str, Status> {
-    let hosts = &edge.options.hosts;
+fn authority<'a>(
+    parts: &'a Parts,
+    remote: &RemoteEnd,
+    hosts: &'a AllowedHosts,
+    port: Option<u16>,
+) -> Result<&'a str, Status> {
     let mut called = match parts.uri.authority() {
         Some(authority) => authority.as_str(),
         // HTTP/1.0 needs none.
@@ -118,7 +121,7 @@ fn authority<'a>(parts: &'a Parts, remote: &RemoteEnd, edge: &'a Edge) -> Result
         }
     }
     // On a proxy's machine, the number of this port may belong to another server.
-    let own_port = if is_forwarded(&parts.headers) { None } else { edge.port };
+    let own_port = if is_forwarded(&parts.headers) { None } else { port };
     if let Some(listed) = hosts.stand_in_for(called, own_port) {
         if hosts.shows_name_of(called) && !matches!(split_port(called).1, Some(80 | 443)) {
             warn_of_port(called, listed);

@@ -66,6 +66,7 @@ export class Content {
     if (!this.made) return new Content(this.bytes!);
     const [kept, given] = this.made.tee();
     if (DECODED.has(this.made)) DECODED.add(kept).add(given);
+    noteBranches(this.made, kept, given);
     this.made = withLengthOf(this.made, kept);
     return new Content(this.bytes ?? withLengthOf(kept, given));
   }
