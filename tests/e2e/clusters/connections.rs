@@ -11,7 +11,9 @@ use crate::node::connections::member::{GUEST, Member, Room, deploy_changed, talk
 
 /// The first of two nodes owns all shards.
 async fn owner_and_holder() -> Cluster {
-    let cluster = Setup::nodes(2).shards(4).start(GUEST).await;
+    let cluster = Setup::nodes(2).shards(4).start(stead_tests::cart::GUEST).await;
+    cluster.host(0).deploy(GUEST).await;
+    Room::at(cluster.host(1), "a").notes(&[]).await;
     drain(&cluster, 1, &[]).await;
     cluster
 }
@@ -48,7 +50,7 @@ async fn no_message_is_lost_by_a_move_a_passivation_or_a_deploy_and_a_deletion_e
             drain(&cluster, from, &[]).await;
             assert_eq!(cluster.owned(from), 0);
         }
-        deploy_changed(cluster.host(1), "room refuses", "room REFUSES").await;
+        deploy_changed(cluster.host(1)).await;
         is_done.set(true);
     };
     let (stored, ()) = tokio::join!(talk, disturb);

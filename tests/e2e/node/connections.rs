@@ -130,7 +130,7 @@ async fn connections_keep_no_instance_and_survive_passivation_and_a_deploy() {
     host.passivate("room", "a").await;
     becomes("instances", 0.0, async || host.metric("stead_hot_entities").await).await;
     assert_eq!(ada.ask("who").await, "ada bob");
-    deploy_changed(&host, "room refuses", "room REFUSES").await;
+    deploy_changed(&host).await;
     ada.order("others", "still here").await;
     bob.hears("still here").await;
     bob.order("sing", "").await;

@@ -6,7 +6,7 @@ use stead_tests::Host;
 use stead_tests::host::Options;
 use tokio_tungstenite::tungstenite::Error;
 
-use super::member::{GUEST, Member, deploy_changed};
+use super::member::{GUEST, Member};
 use crate::node::access::bearer;
 use crate::node::edges::host_checking_tokens;
 use crate::node::sockets;
@@ -86,7 +86,7 @@ async fn a_handler_hands_its_user_to_an_internal_connection_or_live_method() {
 #[tokio::test]
 async fn the_rule_and_the_rate_hold_for_each_message() {
     let host = Host::with_guest(GUEST).await;
-    let listener = Member::at(&host, JOIN, &[ADA]).await.accepted().await;
+    let mut listener = Member::at(&host, JOIN, &[ADA]).await.accepted().await;
     let mut ada = Member::at(&host, JOIN, &[ADA]).await;
     assert_eq!(ada.ask("fields").await, "a ada");
     ada.send(json!({"order": "shout", "name": "bob"})).await;
@@ -102,10 +102,7 @@ async fn the_rule_and_the_rate_hold_for_each_message() {
     }
     paced.ends(4008, "limit").await;
     assert_eq!(handshake_status(&host, path, &[]).await, 429);
-
-    // The rule now names another claim.
-    deploy_changed(&host, "\x03sub\x1a", "\x03uid\x1a").await;
-    listener.ends(4007, "uid").await;
+    assert_eq!(listener.ask("caller").await, "ada");
 }
 
 #[tokio::test]

@@ -135,14 +135,8 @@ pub async fn talk_at_once(members: &mut [Member], count: usize) -> usize {
     speakers * count.div_ceil(10)
 }
 
-/// Deploys the guest with one text replaced by another of the same length.
-pub async fn deploy_changed(host: &Host, old: &str, new: &str) {
-    let mut module = std::fs::read(files::guest(GUEST)).expect("the guest");
-    let places: Vec<_> = memchr::memmem::find_iter(&module, old).collect();
-    assert!(!places.is_empty(), "the guest has no {old:?}");
-    for place in places {
-        module[place..place + old.len()].copy_from_slice(new.as_bytes());
-    }
-    let uploaded = host.upload_bytes(module).await.ok();
-    host.deploy_digest(uploaded["digest"].as_str().expect("a digest"), true).await.ok();
+/// Deploys a version of the guest that words its refusals differently.
+pub async fn deploy_changed(host: &Host) {
+    let module = files::renamed(GUEST, "room refuses", "room REFUSES");
+    host.deploy_file(module.path()).await;
 }
