@@ -10,6 +10,7 @@ use tracing::Instrument;
 use crate::body::Body;
 use crate::connections::ConnectionNumber;
 use crate::cors::Cors;
+use crate::edge::Edge;
 use crate::edge_span::EdgeSpan;
 use crate::exchange::Exchange;
 use crate::head::{self, Head, X_REQUEST_ID};
@@ -17,7 +18,6 @@ use crate::incoming::RequestContent;
 use crate::protocol::{Codec, Protocol};
 use crate::remote::RemoteEnd;
 use crate::route::Routes;
-use crate::server::Edge;
 use crate::stream::format::StreamFormat;
 use crate::{
     answer_metadata, connect, error, grpc, http_json, own_credentials, pages, socket, stream, web,

@@ -5,6 +5,7 @@
 
 mod limits;
 
+mod edge;
 mod ports;
 mod server;
 

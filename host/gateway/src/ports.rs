@@ -6,9 +6,10 @@ use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;
 
 use crate::admin::{AdminBackend, OperatorCalls};
+use crate::edge::ServerOptions;
 use crate::limits;
 use crate::pages::AllowedHosts;
-use crate::server::{self, ServerOptions};
+use crate::server;
 use crate::services::Services;
 use crate::tls;
 use stead_common::config::Config;

@@ -20,12 +20,13 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::backend::{Backend, CallContext, Streamed};
 use crate::body::Body;
+use crate::edge::ServerOptions;
 use crate::health::Health;
 use crate::host_services::HostServices;
 use crate::incoming::RequestContent;
 use crate::limits;
 use crate::route::{Callee, Endpoint, Routes};
-use crate::server::{ServerOptions, serve};
+use crate::server::serve;
 use stead_admin::reflection::Reflection;
 use stead_common::budget::Budget;
 use stead_common::{Code, Message, Status};

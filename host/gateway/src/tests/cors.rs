@@ -1,7 +1,7 @@
 use http::Request;
 use http::request::Builder;
 
-use crate::server::ServerOptions;
+use crate::edge::ServerOptions;
 use crate::testing::{Port, open, open_with};
 use stead_common::config::CorsConfig;
 

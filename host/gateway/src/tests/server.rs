@@ -6,8 +6,8 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::edge::ServerOptions;
 use crate::limits::{self, KIB};
-use crate::server::ServerOptions;
 use crate::testing::{LARGE_ANSWER_BYTES, Port, open, open_with};
 use stead_common::testing::HeldClock;
 

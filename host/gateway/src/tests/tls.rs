@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::server::ServerOptions;
+use crate::edge::ServerOptions;
 use crate::testing::open_with;
 use crate::tls;
 use stead_common::config::TlsFiles;

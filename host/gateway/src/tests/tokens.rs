@@ -6,7 +6,7 @@ use http::Request;
 use ring::hmac;
 use serde_json::{Value, json};
 
-use crate::server::ServerOptions;
+use crate::edge::ServerOptions;
 use crate::testing::open_with;
 use stead_common::config::{JwtConfig, KeySource, TokenProvider};
 use stead_tokens::TokenVerifier;

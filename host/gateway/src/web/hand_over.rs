@@ -11,6 +11,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response};
 
 use crate::body::Body;
 use crate::connections::ConnectionNumber;
+use crate::edge::Edge;
 use crate::edge_span::EdgeSpan;
 use crate::exchange::Exchange;
 use crate::head::Head;
@@ -18,7 +19,6 @@ use crate::pages::{self, SiteSender};
 use crate::protocol::Protocol;
 use crate::remote::RemoteEnd;
 use crate::route::{Callee, Endpoint, Routes, is_http_body};
-use crate::server::Edge;
 use crate::stream::connection::{expired, time_to_expiry};
 use crate::{answer_metadata, error, limits, socket, stream};
 use stead_common::{Status, clock};
