@@ -277,27 +277,32 @@ def check_what_sockets_send():
 
 def check_a_refused_thread_is_logged():
     import _thread
+    import multiprocessing.pool
     import multiprocessing.synchronize
+    import queue
     import threading
     from concurrent.futures import ThreadPoolExecutor
 
-    for refused in (threading.Thread().start, lambda: _thread.start_new_thread(print, ()), threading.Event().wait):
+    starts = threading.Thread().start, lambda: _thread.start_new_thread(print, ()), multiprocessing.pool.ThreadPool
+    for refused in (*starts, threading.Event().wait, queue.SimpleQueue().get):
         with redirect_stderr(io.StringIO()) as log, raises(RuntimeError, "ctx.effect"):
             refused()
         assert "library.py:" in log.getvalue() and "thread" in log.getvalue()
     with ThreadPoolExecutor() as pool:
         assert list(pool.map(abs, (-1, -2))) == [1, 2]
-    for refused in (multiprocessing.Lock, multiprocessing.Process().start):
+    for refused in (multiprocessing.Lock, multiprocessing.Pool, multiprocessing.Process().start):
         with raises(OSError, "process"):
             refused()
 
 
 def check_settings_that_the_environment_lacks_are_logged():
-    from stead import _ambient, _environment
+    from unittest.mock import patch
+
+    from stead import _ambient, _environment, _host
     from stead._contract import Entry
 
     _ambient.begin_call([Entry("stead-setting-COLOUR", "red")])
-    with redirect_stderr(io.StringIO()) as log:
+    with patch.object(_host.current, "tasks", None), redirect_stderr(io.StringIO()) as log:
         assert [os.getenv(name) for name in ("COLOUR", "COLOUR", "OTHER")] == [None] * 3
     assert log.getvalue() == f"warning: os.environ lacks the setting COLOUR in an entity: {_environment.ADVICE}\n"
 

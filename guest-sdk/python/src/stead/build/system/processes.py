@@ -8,9 +8,11 @@ from typing import Any, NoReturn
 
 from stead import _threads
 
+NO_PROCESS = "a function cannot start a process: run it as a service, and call that with ctx.fetch"
+
 
 def _no_process(*_: Any, **__: Any) -> NoReturn:
-    raise OSError(errno.ENOTSUP, "a function cannot start a process: run it as a service, and call that with ctx.fetch")
+    raise OSError(errno.ENOTSUP, NO_PROCESS)
 
 
 def _no_thread(*_: Any, **__: Any) -> NoReturn:
@@ -32,3 +34,15 @@ def adjust(module: Any) -> None:
             setattr(*_threads.for_pools(module))
         case "multiprocessing.process":
             module.BaseProcess.start = _no_process
+        case "multiprocessing.pool":
+            # Its finalizer reads the state.
+            module.Pool._state = module.INIT
+            module.Pool.__init__ = _no_process
+            module.ThreadPool.__init__ = _no_thread
+        case "concurrent.futures.process":
+            # It then raises the `NotImplementedError` that packages expect.
+            module._system_limits_checked = True
+            module._system_limited = NO_PROCESS
+        case "queue":
+            # A wait for the one in C would end the instance without a reason.
+            module.SimpleQueue = module._PySimpleQueue
