@@ -11,7 +11,7 @@ pub const COMMIT_ROWS_MIN: usize = 256;
 pub const COMMIT_BYTES_MAX: usize = 16 * MIB;
 /// A batch is sent beside a running commit once so many writes of other shards wait. A commit's fixed cost is that of
 /// over a dozen writes.
-pub const OVERLAP_WRITES_MIN: usize = 32;
+pub const OVERLAP_WRITES_MIN: usize = 16;
 /// Such a batch overtakes at most so many writes that wait for the running commit.
 pub const OVERLAP_PASSED_WRITES_MAX: usize = 256;
 /// A write of one command with so many rows or bytes is a bulk write.
