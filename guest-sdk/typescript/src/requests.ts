@@ -59,12 +59,13 @@ export function openRequest(request: HttpRequest, isUpload = false): OpenRequest
       }
     },
     cancel(reason) {
+      // Also after a failure, or the log would name the write as lost work.
+      if (writing) running.cancel(writing, reason);
       if (end) return;
       end = { reason };
       if (!running.isOpen) return;
       running.cancel(opening, reason);
       if (reading) running.cancel(reading, reason);
-      if (writing) running.cancel(writing, reason);
       host.closeBody(opening.number);
     },
   };

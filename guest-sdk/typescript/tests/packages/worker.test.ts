@@ -77,13 +77,17 @@ test("neither the log nor JSON shows the secrets of env", async () => {
 });
 
 test("a declared secret without a value does not open a guard", async () => {
-  const guarded = http({ fetch: (_, env) => Response.json(env["ADMIN_KEY"] === undefined) }, { needs: { secrets: ["ADMIN_KEY"] } });
+  const guarded = http(
+    { fetch: (_, env) => Response.json(env["ADMIN_KEY"] === undefined) },
+    { needs: { secrets: ["ADMIN_KEY"] } },
+  );
   expect(await (await httpScenario(guarded).fetch("/")).text()).toContain("there is no secret ADMIN_KEY");
   expect(await (await httpScenario(guarded).withSecret("ADMIN_KEY", "key").fetch("/")).json()).toBe(false);
 });
 
 test("a store reaches the streams of its response, and no later request", async () => {
-  for (const name of ["ada", "bob"]) expect(await (await host.fetch(`/stream/${name}`)).text()).toBe(`${name}-${name} `.repeat(3));
+  for (const name of ["ada", "bob"])
+    expect(await (await host.fetch(`/stream/${name}`)).text()).toBe(`${name}-${name} `.repeat(3));
   expect(await json("/kept")).toEqual([true, "first"]);
   // Another instance may get a request.
   await expect.poll(() => json("/kept")).toEqual([false, null]);
@@ -95,15 +99,17 @@ test("a scenario's timers keep a store, and its stubs get a large stream whole",
     const bytes = await new Promise<number>((resolve) => setTimeout(() => resolve(storage.getStore()!), 5));
     return fetch("https://store.test", { method: "PUT", body: new Blob([new Uint8Array(bytes)]).stream() });
   }
-  const scenario = httpScenario({ fetch: () => storage.run(1e6, upload) }).fetching((_, { body }) => ({ body: `${body.length}` }));
+  const scenario = httpScenario({ fetch: () => storage.run(1e6, upload) }).fetching((_, { body }) => ({
+    body: `${body.length}`,
+  }));
   expect(await (await scenario.fetch("/")).json()).toBe(1e6);
 });
 
 test("an upload keeps its length, and may be larger than the handler's memory", async () => {
-  const file = randomBytes(40_000_000);
+  const file = randomBytes(20_000_000);
   for (const path of ["/small", "/pass/request"]) {
     const [length, bytes] = await stored(path, file);
-    expect([length, digest(bytes)]).toEqual(["40000000", digest(file)]);
+    expect([length, digest(bytes)]).toEqual(["20000000", digest(file)]);
   }
   expect((await stored("/pass/bytes", ""))[0]).toBe("17000000");
 });

@@ -26,7 +26,8 @@ export const env: object = new Proxy(
     },
     has: (base, key) => key in base || describeBinding(running(), key) !== undefined,
     ownKeys: (base) => [...new Set([...Object.keys(base), ...bindingNames(running())])],
-    getOwnPropertyDescriptor: (base, key) => Reflect.getOwnPropertyDescriptor(base, key) ?? describeBinding(running(), key),
+    getOwnPropertyDescriptor: (base, key) =>
+      Reflect.getOwnPropertyDescriptor(base, key) ?? describeBinding(running(), key),
     set: (base, key, value) => Reflect.set(base, key, value),
   },
 );

@@ -81,7 +81,11 @@ export function describeBinding(context: ActionContext, key: Key): PropertyDescr
 }
 
 /** Makes the console and JSON show an `env` without its secrets. */
-export function hideSecrets<E extends object>(env: E, contextOf: (env: E) => ActionContext, own: (env: E) => object): E {
+export function hideSecrets<E extends object>(
+  env: E,
+  contextOf: (env: E) => ActionContext,
+  own: (env: E) => object,
+): E {
   function toJSON(this: E): object {
     return { ...Object.fromEntries(settingsOf(contextOf(this))), ...own(this) };
   }
