@@ -18,6 +18,8 @@ pub fn environment() -> PathBuf {
 }
 
 pub fn install() -> anyhow::Result<()> {
+    // Without it, a build leaves out the extension modules in Rust.
+    tools::ensure_target(tools::WASI_TARGET)?;
     let requirements = tools::root().join(SDK).join("requirements.txt");
     let dir = tools::target_dir().join("python");
     clients::python("python", "installed what the Python SDK needs from PyPI", &requirements, &dir)
@@ -96,6 +98,7 @@ pub fn packages_environment() -> PathBuf {
 }
 
 pub fn install_packages() -> anyhow::Result<()> {
+    tools::ensure_target(tools::WASI_TARGET)?;
     let list = tools::root().join(SDK).join("tests/long/requirements.txt");
     let dir = tools::target_dir().join("python-packages");
     clients::python("python", "installed the packages of the manual from PyPI", &list, &dir)
