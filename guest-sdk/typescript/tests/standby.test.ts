@@ -208,7 +208,7 @@ test("an edit keeps the compiled template, and runs and fails as a whole bundle 
       import { run } from "late";
       export function* hoisted() { yield "${text}"; }
       const { length } = String.raw\`${text}
-        more\`, named = () => {
+        ${"é".repeat(50)}\`, named = () => {
         throw Failed.of();
       };
       for (var round = 0; round < 2; round++) console.log(round, length, named.name, Failed.name, String(hoisted));

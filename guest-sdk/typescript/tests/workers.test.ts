@@ -7,7 +7,9 @@ const APP = "export default { fetch() {} };";
 
 function offering(name: string, forWorkerd: string, others: object = {}): Files {
   return {
-    [`node_modules/${name}/package.json`]: JSON.stringify({ exports: { workerd: "./workerd.js", ...others, default: "./usual.js" } }),
+    [`node_modules/${name}/package.json`]: JSON.stringify({
+      exports: { workerd: "./workerd.js", ...others, default: "./usual.js" },
+    }),
     [`node_modules/${name}/workerd.js`]: `${forWorkerd}; console.log("${name}: workerd");`,
     [`node_modules/${name}/usual.js`]: `console.log("${name}: usual");`,
   };
@@ -35,7 +37,10 @@ test("each package gets its file for workerd only if that lacks nothing", () => 
 });
 
 test("a project builds with the usual files if one for workerd throws when it is loaded", () => {
-  const printed = printedBy({ ...offering("eager", 'throw new Error("no binding")'), "src/index.js": `import "eager"; ${APP}` });
+  const printed = printedBy({
+    ...offering("eager", 'throw new Error("no binding")'),
+    "src/index.js": `import "eager"; ${APP}`,
+  });
   expect(printed).toEqual(["eager: usual", expect.stringMatching(/those of eager .*no binding.*!workerd/)]);
 });
 
@@ -57,7 +62,10 @@ test("files are imported as text or bytes, with types", () => {
 });
 
 test("an import that cannot work says why", () => {
-  const { stderr } = build({ "src/a.md": "", "src/index.js": 'import "./a.md"; import "./b.md?raw"; import "cloudflare:sockets";' });
+  const { stderr } = build({
+    "src/a.md": "",
+    "src/index.js": 'import "./a.md"; import "./b.md?raw"; import "cloudflare:sockets";',
+  });
   expect(stderr).toContain("src/a.md is not code; add ?raw");
   expect(stderr).toContain('there is no file "./b.md?raw"');
   expect(stderr).toContain('a function has no module "cloudflare:sockets"');
@@ -73,7 +81,13 @@ test("each export that only Cloudflare calls gets a warning with its replacement
       export class Site { fetch() {} queue() {} }
       export default [{ fetch() {}, scheduled() {} }, http(new Site(), { prefix: "/a", name: "a.B" })];`,
   });
-  const wanted = [/Flow.*a workflow/, /Older.*an entity/, /Room.*an entity/, /scheduled.*stead.cron/, /queue.*a consumer/];
+  const wanted = [
+    /Flow.*a workflow/,
+    /Older.*an entity/,
+    /Room.*an entity/,
+    /scheduled.*stead.cron/,
+    /queue.*a consumer/,
+  ];
   expect(printed).toEqual(wanted.map((text) => expect.stringMatching(text)));
 });
 
@@ -83,16 +97,21 @@ test("a stand-in gets a warning however it is imported", () => {
     ["os.homedir", 'export default () => import("os").then(({ homedir }) => homedir())'],
     ["os.tmpdir", 'import * as os from "os"; export default () => [os].map((system) => system.tmpdir())'],
     ["os.uptime", 'import * as os from "os"; export default () => os.default.uptime()'],
-    ["os.loadavg", 'const wrap = (all) => ({ all }), os = wrap(require("os")); module.exports = () => os.all.loadavg()'],
+    [
+      "os.loadavg",
+      'const wrap = (all) => ({ all }), os = wrap(require("os")); module.exports = () => os.all.loadavg()',
+    ],
     ["process.memoryUsage", "export default () => globalThis.process.memoryUsage()"],
     ["util.types.isProxy", 'import { types } from "util"; export default () => types.isProxy(1)'],
     ["stream.Duplex.toWeb", 'import { Duplex } from "stream"; export default () => Duplex.toWeb()'],
     ["zlib.createGzip().flush", 'import { createGzip } from "zlib"; export default () => createGzip().flush()'],
     ["module.createRequire", 'import all from "module"; export default () => all.createRequire()("a")'],
-    ["cloudflare:workers.RpcTarget", 'import { RpcTarget } from "cloudflare:workers"; export default () => new RpcTarget()'],
+    [
+      "cloudflare:workers.RpcTarget",
+      'import { RpcTarget } from "cloudflare:workers"; export default () => new RpcTarget()',
+    ],
     ["node:fs", 'export { readFile as default } from "node:fs"'],
     ["node:net", 'export default () => import("node:net")'],
-    ["native addon", 'export default () => import("@node-rs/argon2")'],
   ];
   const innocent = 'import os from "os"; export default (url) => url.hostname + os.EOL';
   const codes = [...uses.map(([, code]) => code), innocent];
@@ -103,4 +122,17 @@ test("a stand-in gets a warning however it is imported", () => {
   });
   const warnings = codes.map((_, at) => printed.filter((line) => new RegExp(`\\bp${at}\\b`).test(line)).join());
   expect(warnings).toEqual([...uses.map(([missing]) => expect.stringContaining(missing)), ""]);
+});
+
+test("a module is started that is imported both through `export *` and with `import()`", () => {
+  const printed = printedBy({
+    "node_modules/both/package.json": '{ "sideEffects": false }',
+    "node_modules/both/index.js": 'export * from "./list.js";',
+    "node_modules/both/list.js": "export const list = [1];",
+    "src/later.js": 'import { more } from "./more.js"; export function all() { return more; }',
+    "src/more.js": 'export const more = [2]; console.log("too early");',
+    "src/index.js": `import { list } from "both"; console.log(list.length);
+      globalThis.later = () => [import("both/list.js"), import("./later.js")]; ${APP}`,
+  });
+  expect(printed).toEqual(["1"]);
 });

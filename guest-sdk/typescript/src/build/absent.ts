@@ -27,6 +27,8 @@ const HOLDERS = new Map([
   }),
 ]);
 
+const OF_PLATFORM = new RegExp(`^(\\$module_|require_|createRequire|${[...HOLDERS.keys()].join("|")})`);
+
 /** esbuild numbers the variables that have the same name. */
 const plain = (node: AnyNode): string => (node.type === "Identifier" ? node.name.replace(/\d+$/, "") : "");
 const lastKey = (name: string): string => name.slice(name.lastIndexOf(".") + 1);
@@ -74,6 +76,7 @@ class ModuleVariables {
   }
 
   private addDeclared(variable: AnyNode & { name: string }): void {
+    if (!OF_PLATFORM.test(variable.name)) return;
     const name = plain(variable);
     // These names come from `builtins.ts`. esbuild makes the second one for `require("os")`.
     const module = /^\$module_(\w+)$|^require_(\w+)_require$/.exec(name);
@@ -148,7 +151,7 @@ export function absences(tree: AnyNode, sources: Sources): Map<string, Set<strin
   const properties: [node: AnyNode, key: string][] = [];
   /** Each is a package, and a module that it passes on. */
   const passed = new Set<string>();
-  for (const piece of readings.of(tree, readingsIn)) {
+  for (const piece of readingsOf(tree)) {
     for (const [name, nodes] of piece) {
       if (!keys.has(name) && !variables.absent.has(name) && !variables.paths.has(name)) continue;
       for (const node of nodes) {
@@ -177,7 +180,11 @@ export function absences(tree: AnyNode, sources: Sources): Map<string, Set<strin
 /** `util.types` is also the module `util/types`, whose variable has `util_types` in its name. */
 const spelled = (path: string): string => path.replace(/[./]/g, "_");
 
-/** By name, the variables and the reads of properties among these nodes. */
+/** For each piece of a bundle, its variables and its reads of properties, by name. */
+export function readingsOf(tree: AnyNode): Map<string, AnyNode[]>[] {
+  return readings.of(tree, readingsIn);
+}
+
 function readingsIn(nodes: readonly AnyNode[]): Map<string, AnyNode[]> {
   const found = new Map<string, AnyNode[]>();
   const labels = new Set<AnyNode>();

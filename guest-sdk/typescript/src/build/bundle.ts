@@ -14,6 +14,7 @@ import { dataAdvice, dataFiles } from "./data-files.js";
 import { Failure, ToolLost } from "./failure.js";
 import { ended } from "./go-tools.js";
 import { honoAdapter } from "./hono-adapter.js";
+import { wrapperCalls } from "./lazy-modules.js";
 import { passwords } from "./passwords.js";
 import { isNeeded, missingGlobals, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
 import type { Project } from "./project.js";
@@ -82,7 +83,8 @@ export class Bundler {
       } else if (isComplete) {
         this.reasons = reasons;
         this.statements.forgetOthers();
-        const insertions = [...withoutLookahead(code), ...classNames(tree, sources)];
+        const insertions = [...withoutLookahead(code), ...classNames(tree, sources), ...wrapperCalls(tree, sources)];
+        insertions.sort((one, other) => one.offset - other.offset);
         if (this.importsWasm) found.globals.delete("WebAssembly");
         const all = [...said, ...environmentWarnings(tree, sources), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
         if (hasApp) all.push(...(await exportWarnings(project, tree, sources)));

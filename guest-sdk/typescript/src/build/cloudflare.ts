@@ -58,7 +58,9 @@ function adviceOn({ superClass, body }: Class): string | undefined {
   const base = superClass?.type === "MemberExpression" ? superClass.property : superClass;
   // esbuild numbers the variables that have the same name.
   const advice = base?.type === "Identifier" ? CLASSES.get(base.name.replace(/\d+$/, "")) : undefined;
-  const isObject = body.body.some((member) => member.type !== "StaticBlock" && OBJECT_METHODS.test(keyOf(member.key, member.computed) ?? ""));
+  const isObject = body.body.some(
+    (member) => member.type !== "StaticBlock" && OBJECT_METHODS.test(keyOf(member.key, member.computed) ?? ""),
+  );
   return advice ?? (isObject ? USE_ENTITY : undefined);
 }
 

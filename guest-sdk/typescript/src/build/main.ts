@@ -22,6 +22,7 @@ import { writtenLiterals } from "./literals.js";
 import { Loader, type Task } from "./loading.js";
 import { type Project, readProject } from "./project.js";
 import { withPlainHandlerErrors } from "./handler-errors.js";
+import { inBytes } from "./sources.js";
 import { buildOnRequest } from "./standby.js";
 import { type Template, templateOf } from "./template.js";
 import { typecheck } from "./typecheck.js";
@@ -45,6 +46,8 @@ async function main(): Promise<void> {
   if (task === "generate") return void writeTypes(descriptors);
 
   silenceGoTools();
+  // esbuild keeps the trees of all packages, and by default spends a fifth of a rebuild on looking for garbage among them.
+  if (standby) process.env["GOGC"] ??= "300";
   const tools = { isStandby: standby, bundler: new Bundler({ isStandby: standby }), loader: new Loader(), types: standby ? new WarmTypes(process.cwd()) : undefined };
   const buildOnce = async () => writeFileSync(out!, await build(descriptors, tools));
   await (standby ? buildOnRequest(buildOnce) : buildOnce());
@@ -113,7 +116,7 @@ async function prepared(project: Project, bundle: Bundle, set: FileDescriptorSet
 
 function taskOf(bundle: Bundle, unused: string[], set: FileDescriptorSet, intl: string, template?: Template): Task {
   const { code, wasm } = bundle;
-  const { positions } = template ?? bundle;
+  const positions = template?.positions ?? inBytes(bundle.positions, code.split("\n"));
   const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
   const sdk = `stead-sdk-typescript/${version}`;
   const linked = wasm.length > 0 ? linkWasm(readEngine(), wasm) : undefined;

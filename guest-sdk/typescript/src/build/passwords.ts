@@ -32,7 +32,7 @@ export function passwords(): Plugin {
       build.onLoad({ filter: /./, namespace: UNUSABLE }, ({ path }) => {
         const other = path.endsWith("bcrypt") ? "bcryptjs" : "argon2";
         const text = `${path} is a native addon; import ${other} instead, which takes the same hashes and runs as compiled code`;
-        return { contents: `module.exports = {}; throw new Error(${JSON.stringify(text)});`, warnings: [{ text }] };
+        return { contents: `module.exports = {}; throw new Error(${JSON.stringify(text)});` };
       });
     },
   };

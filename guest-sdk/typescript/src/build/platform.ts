@@ -69,7 +69,10 @@ export function missingGlobals(all: readonly Provided[], found: References): [na
 }
 
 export function warnings(all: readonly Provided[], found: References): string[] {
+  // Packages name these to find out whether they run at Cloudflare.
+  const isProbe = (name: string, owner: string): boolean => OF_CLOUDFLARE.includes(name) && owner.startsWith("the package ") && !found.constructions.has(`${name}()`);
   return missingGlobals(all, found)
+    .filter(([name, owner]) => !isProbe(name, owner))
     .map(([name, owner]) => `${owner} refers to ${name}, which a function ${name === "WebAssembly" ? ONLY_WITH_FILES : "does not have: using it throws a ReferenceError"}`)
     .sort();
 }

@@ -60,6 +60,10 @@ export class Sources {
     return this.runAt(node.start)?.source.owner;
   }
 
+  fileOf(node: AnyNode): string | undefined {
+    return this.runAt(node.start)?.source.name;
+  }
+
   /** Differs if any part of a node gets another owner. */
   ownersWithin({ start, end }: AnyNode): string {
     let owners = "";
@@ -117,6 +121,18 @@ export class Sources {
   private runAt(offset: number): Run | undefined {
     return this.runs[lastUpTo(this.runs, offset)];
   }
+}
+
+/** QuickJS counts columns in bytes of UTF-8. `lines` are those of the code, from line 2 on. */
+export function inBytes({ files, entries }: Positions, lines: readonly string[]): Positions {
+  const converted: Positions["entries"][number][] = [];
+  let last = { at: 0, column: 0, bytes: 0 };
+  for (const [at, column, file, line] of entries) {
+    if (at !== last.at) last = { at, column: 0, bytes: 0 };
+    last = { at, column, bytes: last.bytes + Buffer.byteLength(lines[at - 2]!.slice(last.column, column)) };
+    converted.push([at, last.bytes, file, line]);
+  }
+  return { files, entries: converted };
 }
 
 /** The index of the last one that does not begin after the offset, or -1. */

@@ -8,6 +8,7 @@ import type { AnyNode, Statement } from "acorn";
 import type { Positions } from "../guest/stack.js";
 import type { Bundle } from "./bundle.js";
 import { namesIn } from "./references.js";
+import { inBytes } from "./sources.js";
 import { assignedBy, FUNCTIONS, statementsOf, within } from "./syntax.js";
 
 export interface Template {
@@ -40,7 +41,8 @@ export function templateOf(bundle: Bundle): Template | undefined {
   let body = `$fill(${hoisted})();`;
   let filling = hoisted;
   for (const statement of own) {
-    const begin = inCode(statement.start);
+    // What is inserted right before a statement is no part of it.
+    const begin = inCode(statement.start + 1) - 1;
     if (begin > end || filling === hoisted) {
       filling = fillings.open();
       body += `${code.slice(end, begin)}$fill(${filling})();`;
@@ -60,7 +62,11 @@ export function templateOf(bundle: Bundle): Template | undefined {
   }
   if (fillings.nextLine > FILLING_LINES_MAX) return undefined;
   const script = `(function ($engine, $built, $fillings) {${head}var ${variables.join()};${body}${code.slice(end)}})`;
-  return { script: "\n".repeat(FILLING_LINES_MAX) + script, fillings: fillings.texts(), positions: fillings.positions() };
+  return {
+    script: "\n".repeat(FILLING_LINES_MAX) + script,
+    fillings: fillings.texts(),
+    positions: fillings.positions(),
+  };
 }
 
 const isFunction = ({ type }: AnyNode): boolean => (FUNCTIONS as readonly string[]).includes(type);
@@ -81,6 +87,7 @@ function canMove(statement: Statement): boolean {
 /** Gives each statement lines of its own, and moves the bundle's positions there. */
 class Fillings {
   nextLine = 2;
+  private readonly lines: string[] = [];
   private readonly all: { text: string; line: number }[] = [];
   private readonly entries: Positions["entries"][number][] = [];
   /** The positions that no statement has taken yet, each with its offset in the code; the first one is last. */
@@ -90,7 +97,9 @@ class Fillings {
     // The bundle begins in line 2.
     const lineOffsets = [0, 0, 0, ...Array.from(bundle.code.matchAll(/\n/g), ({ index }) => index + 1)];
     const { entries } = bundle.positions;
-    this.waiting = entries.map(([at, column, file, line]) => ({ offset: lineOffsets[at]! + column, file, line })).reverse();
+    this.waiting = entries
+      .map(([at, column, file, line]) => ({ offset: lineOffsets[at]! + column, file, line }))
+      .reverse();
   }
 
   open(): number {
@@ -100,10 +109,14 @@ class Fillings {
   /** Statements MUST come in the order of their offsets. */
   add(number: number, offset: number, text: string, prefix = ""): void {
     const filling = this.all[number]!;
-    filling.text += `${prefix}${"\n".repeat(this.nextLine - filling.line)}${text};`;
+    // QuickJS puts a default constructor in the first column, which would add it to stack traces.
+    let indent = 1;
+    filling.text += `${prefix}${"\n".repeat(this.nextLine - filling.line)} ${text};`;
+    this.lines.push(...` ${text}`.split("\n"));
     let begin = offset;
     for (const { length } of text.split("\n")) {
-      this.movePositions(begin, begin + length);
+      this.movePositions(begin, begin + length, indent);
+      indent = 0;
       begin += length + 1;
       filling.line = this.nextLine++;
     }
@@ -115,15 +128,15 @@ class Fillings {
   }
 
   positions(): Positions {
-    return { files: this.bundle.positions.files, entries: this.entries };
+    return inBytes({ files: this.bundle.positions.files, entries: this.entries }, this.lines);
   }
 
-  private movePositions(begin: number, end: number): void {
+  private movePositions(begin: number, end: number, indent: number): void {
     const { waiting } = this;
     while ((waiting.at(-2)?.offset ?? Infinity) <= begin) waiting.pop();
     for (let at = waiting.length - 1; at >= 0 && waiting[at]!.offset < end; at--) {
       const { offset, file, line } = waiting[at]!;
-      this.entries.push([this.nextLine, Math.max(0, offset - begin), file, line]);
+      this.entries.push([this.nextLine, indent + Math.max(0, offset - begin), file, line]);
     }
   }
 }

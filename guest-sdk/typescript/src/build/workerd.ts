@@ -33,15 +33,23 @@ export class WorkerdFiles {
   }
 
   /** Only a whole build shows whether such a file has each export that is used, and whether it can be loaded. */
-  async withFallback<T>(project: Project, warn: (text: string) => void, build: (project: Project) => Promise<T>): Promise<T> {
+  async withFallback<T>(
+    project: Project,
+    warn: (text: string) => void,
+    build: (project: Project) => Promise<T>,
+  ): Promise<T> {
     try {
       return await build(project);
     } catch (error) {
       if (!(error instanceof Failure) || error instanceof ToolLost || this.taken.size === 0) throw error;
       const names = [...this.taken].sort().join(", ");
-      const built = await build({ ...project, conditions: [...project.conditions, NOT_WORKERD] }).catch(() => Promise.reject(error));
+      const built = await build({ ...project, conditions: [...project.conditions, NOT_WORKERD] }).catch(() =>
+        Promise.reject(error),
+      );
       const advice = `to skip that attempt, write "stead": { "conditions": ["${NOT_WORKERD}"] } into package.json`;
-      warn(`the build uses no files for workerd, because it fails with those of ${names} (${error.message.split("\n")[0]}); ${advice}`);
+      warn(
+        `the build uses no files for workerd, because it fails with those of ${names} (${error.message.split("\n")[0]}); ${advice}`,
+      );
       return built;
     }
   }
@@ -110,7 +118,10 @@ function hasOffer(targets: unknown): boolean {
 }
 
 /** esbuild resolves only within a build, and with the conditions of that build. */
-async function resolved({ dir, conditions }: Project, { path, kind, importer, resolveDir }: OnResolveArgs): Promise<ResolveResult> {
+async function resolved(
+  { dir, conditions }: Project,
+  { path, kind, importer, resolveDir }: OnResolveArgs,
+): Promise<ResolveResult> {
   let result: ResolveResult | undefined;
   const resolver: Plugin = {
     name: "resolver",
@@ -120,6 +131,15 @@ async function resolved({ dir, conditions }: Project, { path, kind, importer, re
       });
     },
   };
-  await build(withResolution({ absWorkingDir: dir, conditions, bundle: true, write: false, logLevel: "silent", plugins: [resolver] }));
+  await build(
+    withResolution({
+      absWorkingDir: dir,
+      conditions,
+      bundle: true,
+      write: false,
+      logLevel: "silent",
+      plugins: [resolver],
+    }),
+  );
   return result!;
 }

@@ -1,7 +1,17 @@
 // Follows the recipes of docs/build/frameworks.md, each with the entity of the example `counter`.
 
 import { execFile } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -26,7 +36,12 @@ function projectOf(recipe: string): string {
   cpSync(join(COUNTER, "src/index.ts"), join(dir, "server/counter.ts"));
   const { dependencies } = JSON.parse(readFileSync(join(HERE, "package.json"), "utf8"));
   const entry = ["server/index.js", "server/index.ts"].find((file) => existsSync(join(dir, file)));
-  const manifest = { name: "site", type: "module", dependencies: { ...dependencies, "@stead/sdk": "*" }, stead: { entry } };
+  const manifest = {
+    name: "site",
+    type: "module",
+    dependencies: { ...dependencies, "@stead/sdk": "*" },
+    stead: { entry },
+  };
   writeFileSync(join(dir, "package.json"), JSON.stringify(manifest));
   mkdirSync(join(dir, "node_modules/@stead"), { recursive: true });
   symlinkSync(SDK, join(dir, "node_modules/@stead/sdk"));
@@ -44,7 +59,10 @@ async function served(recipe: string, secrets: Record<string, string> = {}): Pro
     const run = promisify(execFile);
     await run(steadBinary(), ["generate"], { cwd: dir });
     // Without Vitest's variables, which would make this a build for tests.
-    const env = { PATH: process.env["PATH"], NODE_OPTIONS: `--require ${JSON.stringify(join(HERE, "older-node.cjs"))}` };
+    const env = {
+      PATH: process.env["PATH"],
+      NODE_OPTIONS: `--require ${JSON.stringify(join(HERE, "older-node.cjs"))}`,
+    };
     await run("node_modules/.bin/vite", ["build"], { cwd: dir, env });
   }
   return startHost({ dir, secrets });
