@@ -289,6 +289,10 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
 
     both_erase(&cluster).await;
 
+    let rooms = files::guest("rooms").display().to_string();
+    let refusal = cluster.host(1).stead(&["deploy", &rooms]).await.stderr;
+    assert!(refusal.contains("nodes-outdated"), "{refusal}");
+
     let old = format!("version <> '{version}'");
     let fence =
         format!("UPDATE node SET state = 'fenced', incarnation = incarnation + 1 WHERE {old}");

@@ -22,6 +22,7 @@ macro_rules! gates {
 gates! {
     REMOVED_TARGETS = 16,
     PERIOD_RECEIPTS = 17,
+    CONNECTIONS_AND_UPLOADS = 18,
 }
 
 /// A released version of the host, and the level with which its nodes register.

@@ -199,6 +199,11 @@ impl Component {
         self.inner.info.imports_http || self.inner.info.imports_wasi_http
     }
 
+    /// A host that lacks these interfaces cannot link it, even if it never calls them.
+    pub fn imports_connections_or_uploads(&self) -> bool {
+        self.inner.info.imports_connections_or_uploads
+    }
+
     /// Whether its actions may ask for secrets.
     pub fn reads_secrets(&self) -> bool {
         self.inner.info.imports_secrets || self.is_wasi_handler()

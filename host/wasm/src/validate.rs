@@ -53,6 +53,8 @@ pub struct ModuleInfo {
     pub imports_http: bool,
     pub imports_wasi_http: bool,
     pub imports_secrets: bool,
+    /// Whether it calls them or not.
+    pub imports_connections_or_uploads: bool,
     /// Its one action is the export `wasi:http/incoming-handler`.
     pub is_wasi_handler: bool,
     /// What each instance takes beside its linear memories and its tables.
@@ -80,6 +82,7 @@ impl ModuleInfo {
             false,
             false,
             self.is_wasi_handler,
+            self.imports_connections_or_uploads,
         ];
         let flags = flags.into_iter().rev().fold(0, |all, flag| all << 1 | u64::from(flag));
         ((self.footprint_bytes as u64) << 16 | flags).to_le_bytes()
@@ -102,6 +105,7 @@ impl ModuleInfo {
             imports_wasi_http: flag(7),
             imports_secrets: flag(8),
             is_wasi_handler: flag(12),
+            imports_connections_or_uploads: flag(13),
             footprint_bytes: (flags >> 16) as usize,
         }
     }
@@ -354,6 +358,7 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
     let is_used = |import: &str| !names.unused.split_whitespace().any(|unused| import == unused);
     for import in &names.imports {
         let (import, is_used) = (&**import, is_used(import));
+        info.imports_connections_or_uploads |= is(import, CONNECTIONS) || is(import, UPLOADS);
         if wasi::is_granted(import) {
             info.imports_wasi = true;
         } else if http::is_http(import) {
@@ -434,6 +439,7 @@ mod tests {
         imports_http: false,
         imports_wasi_http: false,
         imports_secrets: false,
+        imports_connections_or_uploads: false,
         is_wasi_handler: false,
         footprint_bytes: 0,
     };

@@ -14,7 +14,7 @@ use crate::modules::{LoadedModule, Modules};
 use crate::rule::{Allowed, Break, Rule};
 use crate::{EdgeOptions, bodyless_routes, consume, needs, plan, schema_history, view_queries};
 use stead_common::ModuleGrants;
-use stead_journal::{Journal, ModuleRecord};
+use stead_journal::{Journal, ModuleRecord, NodeLevel};
 
 /// What the operator should know and confirm of a deploy that may go ahead.
 pub struct DeployRemarks {
@@ -105,6 +105,7 @@ pub async fn check_deploy(
     let come = modules.iter().map(|it| (*it, request.granted(&it.module.digest).clone()));
     found.breaks.extend(topics::changed_groups(with_grants(current), stay.chain(come)));
     found.breaks.extend(endings::breaks(journal, current, all_new).await?);
+    found.breaks.extend(outdated_nodes(journal, &modules).await?);
     request.allowed().check(found.breaks.clone())?;
     notes.extend(found.breaks.iter().map(Break::note));
     notes.extend(found.notes);
@@ -133,6 +134,33 @@ pub async fn check_deploy(
     notes.truncate(FAULTS_TOLD_MAX);
     let renames = found.renames.into_iter().take(FAULTS_TOLD_MAX).collect();
     Ok(DeployRemarks { notes, warnings, renames })
+}
+
+/// A node that cannot load a module would fail the commands for all of its entities there.
+async fn outdated_nodes(
+    journal: &Journal,
+    modules: &[&LoadedModule],
+) -> Result<Option<Break>, DeployError> {
+    let Some(loaded) = modules.iter().find(|loaded| needs_connections_or_uploads(loaded)) else {
+        return Ok(None);
+    };
+    let older = journal.require_level(NodeLevel::CONNECTIONS_AND_UPLOADS).await?;
+    if older.is_empty() {
+        return Ok(None);
+    }
+    let what = format!(
+        "{} or its SDK has connections or streamed requests, so nodes of an earlier release cannot load it; \
+         update these first: {}",
+        loaded.module.name,
+        older.join(", ")
+    );
+    Ok(Some(Break::new(Rule::NodesOutdated, what)))
+}
+
+fn needs_connections_or_uploads(loaded: &LoadedModule) -> bool {
+    let mut methods = loaded.services.iter().flat_map(|service| service.methods.values());
+    loaded.module.component.imports_connections_or_uploads()
+        || methods.any(|method| method.is_connection())
 }
 
 /// Earlier code lacks the methods and the values that were added since. That is what a rollback is for, so it is only
