@@ -87,6 +87,8 @@ impl Work {
             OwedWork::Event => &[Self::Event],
             OwedWork::Message => &[Self::Message],
             OwedWork::BulkLine => &[Self::BulkLine],
+            // A close has no target but its own entity. The tests of connections cover its ends.
+            OwedWork::Close => &[],
         }
     }
 

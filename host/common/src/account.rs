@@ -20,6 +20,8 @@ pub enum OwedWork {
     /// A broker's message.
     Message,
     BulkLine,
+    /// The command that tells an entity that one of its connections has ended.
+    Close,
 }
 
 /// Why work may be dropped. Each reason is something that a person or the user's code has asked for.
@@ -46,7 +48,7 @@ pub struct DroppedWork<'a> {
 }
 
 impl OwedWork {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Effect,
         Self::Timer,
         Self::Step,
@@ -56,6 +58,7 @@ impl OwedWork {
         Self::Event,
         Self::Message,
         Self::BulkLine,
+        Self::Close,
     ];
 
     /// As in the metric and the log.
@@ -70,6 +73,7 @@ impl OwedWork {
             Self::Event => "event",
             Self::Message => "message",
             Self::BulkLine => "bulk_line",
+            Self::Close => "close",
         }
     }
 }

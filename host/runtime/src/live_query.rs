@@ -16,6 +16,7 @@ mod caller;
 mod connection;
 mod connection_caller;
 mod inbox;
+mod inboxes;
 mod listener;
 mod publisher;
 mod query;

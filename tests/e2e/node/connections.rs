@@ -14,6 +14,12 @@ use tokio_tungstenite::tungstenite::Message;
 use crate::node::sockets;
 use member::{GUEST, Member, Room, deploy_changed};
 
+async fn closes_dropped(host: &Host, reason: &str, count: u64) {
+    let series =
+        format!("stead_dropped_work_total{{work=\"close\",reason=\"{reason}\"}} {count}\n");
+    becomes(&series, true, async || host.metrics().await.contains(&series)).await;
+}
+
 #[tokio::test]
 async fn commands_send_to_one_connection_or_to_all_and_list_them() {
     let host = Host::with_guest(GUEST).await;
@@ -154,7 +160,19 @@ async fn every_ending_of_an_entity_ends_its_connections() {
             ada.ends(4005, "").await;
         }
     }
+    closes_dropped(&host, "deletion", 6).await;
+    closes_dropped(&host, "erasure", 2).await;
     becomes("connections", 0.0, async || host.metric("stead_entity_connections").await).await;
+}
+
+#[tokio::test]
+async fn a_close_that_keeps_crashing_is_a_problem_until_it_is_dropped() {
+    let host = Host::with_guest(GUEST).await;
+    drop(Room::at(&host, "a").join("crasher").await);
+    host.problems_become("failing_closes:1").await;
+    host.stead(&["entity", "delete", "room", "a"]).await.ok();
+    host.problems_become("").await;
+    closes_dropped(&host, "deletion", 1).await;
 }
 
 #[tokio::test]

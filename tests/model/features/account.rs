@@ -104,6 +104,7 @@ fn causes(work: OwedWork, reason: DropReason) -> &'static [&'static str] {
         (OwedWork::Event, Erasure) => &["erase", "erase-members", "farewell"],
         (OwedWork::Message, Operator) => &["position"],
         (OwedWork::Message, Erasure) => &["erase-members"],
+        (OwedWork::Close, Deletion) => &["delete-room"],
         _ => &[],
     }
 }

@@ -33,6 +33,7 @@ fn pieces(work: OwedWork) -> &'static str {
         OwedWork::Event => "unread events",
         OwedWork::Message => "messages of brokers",
         OwedWork::BulkLine => "lines of bulk runs",
+        OwedWork::Close => "closes of connections",
     }
 }
 

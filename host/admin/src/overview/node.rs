@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stead_proto::admin::v1 as api;
 
-use crate::overview::finding::Finding;
+use crate::overview::finding::{Finding, FoundCount};
 use crate::{Admin, limits};
 use stead_common::telemetry::WorkLabels;
 use stead_common::{NodeId, Status, clock, text};
@@ -91,6 +91,30 @@ impl Admin {
                 .advice("look for failures in the node's log, and for a slow target or store")
                 .command(command)
                 .page("metrics");
+            findings.push(finding);
+        }
+        findings
+    }
+
+    /// One finding for each entity type, with one of its entities as an example.
+    pub(super) fn check_closes(&self) -> Vec<Finding> {
+        let mut journals = BTreeMap::new();
+        for (address, count) in self.entities.failing_closes() {
+            let (_, total) = journals.entry(address.journal).or_insert((address.id, 0_usize));
+            *total += count;
+        }
+        let live = self.registry.live();
+        let mut findings = Vec::new();
+        for (journal, (id, count)) in journals {
+            let Some(service) = live.by_journal(&journal) else { continue };
+            let name = service.name.as_str();
+            let finding = Finding::problem("failing_closes", format!("closes of connections keep failing in {name}"))
+                .subject(name)
+                .count(FoundCount::exact(count))
+                .detail(&format!("for example at the entity {:?}", id.as_str()))
+                .advice("deploy a close handler that succeeds; until then they count toward their entity's limit")
+                .command(format!("stead logs --service {}", text::shell_word(name)))
+                .page(format!("logs?type={name}"));
             findings.push(finding);
         }
         findings

@@ -18,6 +18,11 @@ pub const CONNECTION_UNREAD_MAX: usize = 16_384;
 pub const CONNECTION_UNREAD_BYTES_MAX: usize = 8 * MIB;
 /// The same while the node has no room for further messages.
 pub const CONNECTION_UNREAD_CROWDED_BYTES_MAX: usize = 32 * KIB;
+/// When a service has less room than this, its clients that have been beyond that bound for so long are disconnected.
+pub const CONNECTION_SPARE_BYTES_MIN: usize = 64 * MIB;
+pub const CONNECTION_BEHIND_CROWDED_MAX: Duration = Duration::from_secs(1);
+/// How often a node looks for such clients at most.
+pub const SLOW_READERS_SOUGHT_EVERY: Duration = Duration::from_millis(200);
 /// A connection that has read everything keeps room for so many messages.
 pub const CONNECTION_IDLE_SLOTS_MAX: usize = 16;
 
@@ -41,6 +46,8 @@ pub const LISTENER_REST_PER_CONNECTION: Duration = Duration::from_micros(20);
 
 /// How often an owner looks for absent listeners, and for closes to try again.
 pub const HUBS_SWEPT_EVERY: Duration = Duration::from_secs(2);
+/// `stead status` reports a close that has failed so often.
+pub const CLOSE_FAILURES_TOLD_FROM: u32 = 3;
 /// Entities that get closes at the same time, and the closes that each gets at once.
 pub const HUBS_CLOSING_MAX: usize = 64;
 pub const CLOSES_AT_ONCE_MAX: usize = 32;

@@ -71,7 +71,7 @@ impl HeldConnections {
                 caller.service
             )));
         };
-        let inbox = Arc::default();
+        let inbox = self.context.inboxes.add(caller.id.clone(), caller.service.clone());
         let (listener, joined) = self.add(&caller, &inbox);
         let sender = ConnectionSender { caller: caller.clone(), listener: listener.clone() };
         let _counted = Gauged::new(&self.context.metrics.entity_connections);
@@ -177,6 +177,7 @@ impl ConnectionReceiver {
 impl Drop for ConnectionReceiver {
     fn drop(&mut self) {
         self.sender.listener.leave(self.id());
+        self.sender.listener.context.inboxes.remove(self.id());
     }
 }
 

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use crate::limits;
 use crate::live_query::answer::LiveAnswer;
+use stead_common::clock::{self, Instant};
 use stead_common::{Code, Status};
 
 #[derive(Default)]
@@ -17,8 +18,11 @@ pub(super) struct ConnectionInbox(Mutex<State>);
 struct State {
     unread: VecDeque<Arc<LiveAnswer>>,
     bytes: usize,
+    /// Since when it has held more than a crowded node allows.
+    behind_since: Option<Instant>,
     /// It comes behind the messages. Its code may be OK.
     end: Option<Box<Status>>,
+    was_evicted: bool,
     reader: Option<Waker>,
 }
 
@@ -34,18 +38,40 @@ impl ConnectionInbox {
         unread_bytes_max: usize,
     ) -> Result<Option<Waker>, ReaderTooSlow> {
         let mut state = self.0.lock();
-        if state.unread.len() >= limits::CONNECTION_UNREAD_MAX || state.bytes > unread_bytes_max {
-            state.unread = VecDeque::new();
+        let is_full =
+            state.unread.len() >= limits::CONNECTION_UNREAD_MAX || state.bytes > unread_bytes_max;
+        if is_full || state.was_evicted {
+            state.drop_unread();
             return Err(ReaderTooSlow);
         }
         state.bytes += memory_bytes(message);
         state.unread.push_back(message.clone());
+        if state.bytes > limits::CONNECTION_UNREAD_CROWDED_BYTES_MAX {
+            state.behind_since.get_or_insert_with(clock::now);
+        }
         Ok(state.reader.take())
     }
 
+    /// The unread bytes, if the client has been behind for too long for a crowded node.
+    pub(super) fn overdue_bytes(&self, now: Instant) -> Option<usize> {
+        let state = self.0.lock();
+        let is_overdue = now >= state.behind_since? + limits::CONNECTION_BEHIND_CROWDED_MAX;
+        is_overdue.then_some(state.bytes)
+    }
+
+    /// Frees the unread messages. The client is told that it was too slow, and gets no later message.
+    pub(super) fn evict(&self) {
+        self.0.lock().drop_unread();
+    }
+
+    pub(super) fn was_evicted(&self) -> bool {
+        self.0.lock().was_evicted
+    }
+
+    /// Keeps an earlier end, which says that messages are missing.
     pub(super) fn end(&self, status: Status) {
         let mut state = self.0.lock();
-        state.end = Some(Box::new(status));
+        state.end.get_or_insert_with(|| Box::new(status));
         if let Some(reader) = state.reader.take() {
             reader.wake();
         }
@@ -58,6 +84,9 @@ impl ConnectionInbox {
         let mut state = self.0.lock();
         if let Some(message) = state.unread.pop_front() {
             state.bytes -= memory_bytes(&message);
+            if state.bytes <= limits::CONNECTION_UNREAD_CROWDED_BYTES_MAX {
+                state.behind_since = None;
+            }
             return Poll::Ready(Ok(Some(message)));
         }
         match state.end.as_deref() {
@@ -68,6 +97,19 @@ impl ConnectionInbox {
                 state.reader = Some(cx.waker().clone());
                 Poll::Pending
             }
+        }
+    }
+}
+
+impl State {
+    fn drop_unread(&mut self) {
+        self.unread = VecDeque::new();
+        self.bytes = 0;
+        self.was_evicted = true;
+        self.behind_since = None;
+        self.end = Some(Box::new(Status::from(ReaderTooSlow)));
+        if let Some(reader) = self.reader.take() {
+            reader.wake();
         }
     }
 }

@@ -18,10 +18,11 @@ use crate::limits;
 use crate::live_query::answer::{AnswerRoom, LiveAnswer};
 use crate::live_query::connection_caller::ConnectionCaller;
 use crate::live_query::inbox::ConnectionInbox;
+use crate::live_query::inboxes::NodeInboxes;
 use crate::request::AnswerId;
 use crate::router::Router;
 use stead_common::telemetry::{Metrics, PeerLabels, ResultLabels};
-use stead_common::{Address, Code, FairBudget, NodeId, Status, budget, wait_until};
+use stead_common::{Address, Code, FairBudget, NodeId, Status, budget, clock, wait_until};
 use stead_registry::Registry;
 use stead_wasm::connection_calls::ConnectionId;
 
@@ -31,6 +32,7 @@ pub(super) struct ListenerContext {
     pub(super) router: Router,
     pub(super) metrics: Metrics,
     pub(super) stop: CancellationToken,
+    pub(super) inboxes: NodeInboxes,
     /// Counts messages until the last connection has sent them.
     messages: Arc<FairBudget>,
 }
@@ -70,7 +72,14 @@ impl ListenerContext {
         metrics: Metrics,
         messages: Arc<FairBudget>,
     ) -> Self {
-        Self { registry, router, metrics, stop: CancellationToken::new(), messages }
+        Self {
+            registry,
+            router,
+            metrics,
+            stop: CancellationToken::new(),
+            inboxes: NodeInboxes::default(),
+            messages,
+        }
     }
 
     pub(super) fn count_messages(&self, direction: &'static str, count: u64) {
@@ -232,6 +241,7 @@ impl EntityListener {
 
     /// Returns the number of connections that it has woken.
     async fn deliver(&self, notices: Vec<Notice>) -> usize {
+        self.context.inboxes.make_room(&self.room, clock::now());
         let mut readers = WaitingReaders::default();
         for notice in notices {
             self.take_notice(notice, &mut readers.0);
@@ -360,6 +370,7 @@ impl EntityListener {
             let _ = opener.send(Err(status));
             return;
         }
+        let result = if held.inbox.was_evicted() { "slow" } else { result };
         self.context.metrics.connection_ends.get_or_create(&ResultLabels { result }).inc();
         held.inbox.end(status);
     }

@@ -10,6 +10,7 @@ use crate::entity::connections::switchboard::OwedClose;
 use crate::entity::entities::Entities;
 use crate::entity::store_errors::unreadable;
 use crate::request::{CallError, ConnectionTurn, Request};
+use stead_common::account::DropReason;
 use stead_common::{Address, FailureOrigin, clock};
 use stead_wasm::connection_calls::{ConnectionId, EntityConnection};
 
@@ -28,6 +29,20 @@ enum CloseEnd {
 }
 
 impl Entities {
+    /// This node's entities whose closes keep failing, each with the number of those.
+    pub fn failing_closes(&self) -> Vec<(Address, usize)> {
+        let mut failing = Vec::new();
+        for (shard, _) in self.journal().owned_shards().held() {
+            for hub in self.hubs().of_shard(shard) {
+                let count = hub.with_board(|board| board.failing_closes());
+                if count > 0 && hub.is_owned() {
+                    failing.push((hub.address.clone(), count));
+                }
+            }
+        }
+        failing
+    }
+
     pub(super) async fn run_closes(&self, hub: &Hub, due: Vec<(ConnectionId, OwedClose)>) {
         let attempts: Vec<_> =
             due.iter().map(|(id, close)| self.run_close(&hub.address, id, &close.method)).collect();
@@ -43,11 +58,11 @@ impl Entities {
             };
             if is_done {
                 hub.with_board(|board| board.close_done(&id));
-                count_closes(
-                    metrics,
-                    if end == CloseEnd::Undeployed { "dropped" } else { "done" },
-                    1,
-                );
+                if end == CloseEnd::Undeployed {
+                    hub.note_dropped_closes(DropReason::Operator, 1);
+                } else {
+                    count_closes(metrics, "done", 1);
+                }
             } else {
                 hub.with_board(|board| board.close_failed(&id, clock::now()));
                 count_closes(metrics, "failed", 1);

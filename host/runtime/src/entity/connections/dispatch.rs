@@ -11,9 +11,12 @@ use stead_wasm::connection_calls::{ConnectionCall, ConnectionId, EntityConnectio
 #[derive(Default)]
 pub(crate) struct ConnectionDispatch {
     pub(crate) joined: Option<(ConnectionId, EntityConnection)>,
+    /// The turn was the close of this connection, which is thus no longer owed.
+    pub(crate) closed: Option<ConnectionId>,
     pub(crate) calls: Vec<ConnectionCall>,
     /// The entity is gone, and all its connections end with this.
     pub(crate) ending: Option<Status>,
+    pub(crate) is_erasure: bool,
     /// Counts the messages until every listener has them.
     pub(crate) room: Option<Arc<FairReservation>>,
 }
@@ -28,13 +31,16 @@ impl ConnectionDispatch {
         if !write.is_deletion() {
             return dispatch;
         }
-        let fate = match write.events.last().and_then(ending::reason) {
+        let reason = write.events.last().and_then(ending::reason);
+        let is_erasure = matches!(reason, Some(Reason::Erased));
+        let fate = match reason {
             Some(Reason::Deleted) | None => "the entity was deleted",
             Some(Reason::Expired) => "the entity has expired",
             Some(Reason::Erased) => "the entity was erased",
         };
         let mut dispatch = dispatch.unwrap_or_default();
         dispatch.ending = Some(Status::not_found(fate));
+        dispatch.is_erasure = is_erasure;
         Some(dispatch)
     }
 }

@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 
 use crate::entity::connections::dispatch::ConnectionDispatch;
 use crate::entity::connections::switchboard::{NoticesLost, Switchboard};
+use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{Metrics, ResultLabels};
 use stead_common::{Address, Fence, wait_until};
@@ -151,6 +152,21 @@ impl Hub {
         self.is_owned() && self.node.owned_shards.lease_holds()
     }
 
+    pub(super) fn note_dropped_closes(&self, reason: DropReason, count: usize) {
+        if count == 0 {
+            return;
+        }
+        let metrics = &self.node.metrics;
+        count_closes(metrics, "dropped", count);
+        let entity = self.address.to_string();
+        let owner =
+            if reason == DropReason::Erasure { self.address.journal.as_str() } else { &entity };
+        note_dropped(
+            metrics,
+            DroppedWork { work: OwedWork::Close, reason, count: count as u64, owner },
+        );
+    }
+
     async fn follow_commits(self: Arc<Self>) {
         while let Some(commit) = self.next_commit() {
             // `settle` looks at the outcome.
@@ -172,8 +188,13 @@ impl Hub {
         {
             match outcome {
                 Ok(()) if matches!(proof, TurnProof::Stored(_)) || self.is_leased() => {
+                    let reason = if dispatch.is_erasure {
+                        DropReason::Erasure
+                    } else {
+                        DropReason::Deletion
+                    };
                     let dropped = state.board.dispatch(*dispatch, clock::now());
-                    count_closes(&self.node.metrics, "dropped", dropped);
+                    self.note_dropped_closes(reason, dropped);
                 }
                 // The command may count, but its messages may not leave.
                 Ok(()) | Err(AppendError::Unknown { .. }) => state.board.drop_all_listeners(),

@@ -146,7 +146,7 @@ impl Hubs {
         hub
     }
 
-    fn of_shard(&self, shard: Shard) -> Vec<Arc<Hub>> {
+    pub(super) fn of_shard(&self, shard: Shard) -> Vec<Arc<Hub>> {
         self.map(shard).lock().values().cloned().collect()
     }
 

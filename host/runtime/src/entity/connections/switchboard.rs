@@ -110,7 +110,7 @@ impl Switchboard {
 
     /// Returns the number of closes that the entity will not get, because it has ended.
     pub(super) fn dispatch(&mut self, dispatch: ConnectionDispatch, now: Instant) -> usize {
-        let ConnectionDispatch { joined, calls, ending, room } = dispatch;
+        let ConnectionDispatch { joined, closed, calls, ending, room, .. } = dispatch;
         if let Some((id, connection)) = joined {
             let listener = connection.listener;
             self.queue(listener, now).push(Kind::Joined(id.to_string()), None);
@@ -118,6 +118,9 @@ impl Switchboard {
                 id,
                 RoutedConnection { listener, method: connection.method, is_inherited: false },
             );
+        }
+        if let Some(id) = closed {
+            self.close_done(&id);
         }
         for call in calls {
             match call {
@@ -220,6 +223,13 @@ impl Switchboard {
         due.take(limits::CLOSES_AT_ONCE_MAX)
             .map(|(id, close)| (id.clone(), close.clone()))
             .collect()
+    }
+
+    pub(super) fn failing_closes(&self) -> usize {
+        self.owed
+            .values()
+            .filter(|close| close.failures >= limits::CLOSE_FAILURES_TOLD_FROM)
+            .count()
     }
 
     pub(super) fn close_done(&mut self, id: &str) {

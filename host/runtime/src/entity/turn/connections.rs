@@ -104,7 +104,10 @@ impl Turn<'_> {
                     calls.changed.entry(id.clone()).or_insert_with(|| own.clone());
                     dispatch.joined = Some((id.clone(), own.clone()));
                 }
-                ConnectionTurn::Closed => rows.push(row_update(id, None)),
+                ConnectionTurn::Closed => {
+                    rows.push(row_update(id, None));
+                    dispatch.closed = Some(id.clone());
+                }
                 ConnectionTurn::Message => {}
             }
         }
@@ -120,7 +123,8 @@ impl Turn<'_> {
             roster.apply(&rows);
             decision.timers.extend(rows);
         }
-        Ok((has_calls || dispatch.joined.is_some()).then(|| Box::new(dispatch)))
+        let concerns_hub = has_calls || dispatch.joined.is_some() || dispatch.closed.is_some();
+        Ok(concerns_hub.then(|| Box::new(dispatch)))
     }
 
     fn connection_turn(&self) -> Option<(ConnectionTurn, &str)> {
