@@ -95,7 +95,10 @@ pub struct ColumnReader {
     pub shown: [bool; 2],
     /// Whether 1.234 is a fraction if the field can have one, or a program has written it.
     pub prefers_point: bool,
-    pub has_base64: bool,
+    /// The number of cells for bytes that can be base64, but not hexadecimal.
+    pub base64_cells: usize,
+    /// The number of those that can be both, such as `deadbeef`.
+    bare_hex_cells: usize,
     /// Whether a cell for bytes had no encoding, so that the others may be base64 only by chance.
     has_raw_bytes: bool,
     pub origin: CellOrigin,
@@ -108,7 +111,8 @@ impl ColumnReader {
             of,
             shown: [false; 2],
             prefers_point: false,
-            has_base64: false,
+            base64_cells: 0,
+            bare_hex_cells: 0,
             has_raw_bytes: false,
             origin: CellOrigin::Unknown,
             spelling: spelling.clone(),
@@ -147,8 +151,10 @@ impl ColumnReader {
         }
         let signs = cell.trim_end_matches('=').replace('\n', "");
         let is_sign = |sign: char| sign.is_ascii_alphanumeric() || "+/-_".contains(sign);
-        if signs.len() % 4 != 1 && signs.chars().all(is_sign) {
-            self.has_base64 = true;
+        if is_bare_hex(cell) {
+            self.bare_hex_cells += 1;
+        } else if signs.len() % 4 != 1 && signs.chars().all(is_sign) {
+            self.base64_cells += 1;
         } else {
             self.has_raw_bytes = true;
         }
@@ -212,13 +218,18 @@ impl ColumnReader {
         if let Some(digits) = text.strip_prefix(r"\x") {
             return database::base64_of_hex(digits).ok_or_else(|| invalid("hexadecimal"));
         }
+        // A few words such as `none` do not make a column base64.
+        let may_be_hex = self.bare_hex_cells >= self.base64_cells && is_bare_hex(text);
         match (text.strip_prefix("0x").and_then(database::base64_of_hex), self.origin) {
             (Some(bytes), CellOrigin::Program) => Ok(bytes),
             (Some(_), CellOrigin::Unknown) => Err(CellFault::Invalid(
                 "can be base64 or hexadecimal; pass --exact if it is hexadecimal".into(),
             )),
             (None, CellOrigin::Program) if self.has_raw_bytes && !text.is_empty() => Err(CellFault::Invalid(
-                "may be raw bytes, because not all of its column is base64; export the column as base64 or hexadecimal".into(),
+                "may be raw bytes, because not all of its column is base64; export the column as base64, or as hexadecimal after \\x".into(),
+            )),
+            (None, CellOrigin::Program | CellOrigin::Unknown) if may_be_hex => Err(CellFault::Invalid(
+                "can be base64 or hexadecimal; write \\x before hexadecimal, or send base64 in JSON lines".into(),
             )),
             _ => Ok(text.replace('\n', "")),
         }
@@ -307,6 +318,10 @@ fn enum_name(values: &EnumDescriptor, text: &str) -> Option<String> {
     // The sign of `A-` is no decoration.
     let is_word = text.starts_with(char::is_alphabetic) && text.ends_with(char::is_alphanumeric);
     found.next().filter(|_| is_word && found.next().is_none()).map(|it| it.name().into())
+}
+
+fn is_bare_hex(text: &str) -> bool {
+    !text.is_empty() && database::base64_of_hex(text).is_some()
 }
 
 #[cfg(test)]

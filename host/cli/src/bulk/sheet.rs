@@ -234,9 +234,10 @@ impl Sheet {
         if self.dialect.origin == CellOrigin::Export {
             return;
         }
-        for column in self.columns.iter().flatten().filter(|column| column.reader.has_base64) {
+        for column in self.columns.iter().flatten().filter(|column| column.reader.base64_cells > 0)
+        {
             self.lines.warnings.push(format!(
-                "the column {:?} is decoded as base64; if it has raw bytes, export it as base64 or hexadecimal",
+                "the column {:?} is decoded as base64; if it has raw bytes, export it as base64, or as hexadecimal after \\x",
                 column.name
             ));
         }

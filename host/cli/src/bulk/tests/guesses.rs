@@ -228,3 +228,16 @@ fn a_reading_that_the_file_cannot_prove_gets_a_warning() {
         assert!(items(file, &[]).warnings.is_empty(), "{file}");
     }
 }
+
+#[test]
+fn hexadecimal_without_a_prefix_is_not_decoded_as_base64() {
+    for options in [&[][..], &["--exact"]] {
+        items("id,data\na,deadbeef\n", options).rejects(r"write \x before");
+        items("id,data\na,00FF10\nb,none\n", options).rejects(r"write \x before");
+        items("id,data\na,NULL\n", options).rejects("--null");
+        items("id,data\na,\\xdeadbeef\n", options).has(&[json!({"id": "a", "data": "3q2+7w=="})]);
+        items("id,data\na,AAAA\na,aGk=\na,AP8Q\n", options)
+            .has(&["AAAA", "aGk=", "AP8Q"].map(|data| json!({"id": "a", "data": data})));
+    }
+    items(r#"{"id":"a","data":"AAAA"}"#, &[]).has(&[json!({"id": "a", "data": "AAAA"})]);
+}
