@@ -12,6 +12,7 @@
 mod backlog;
 mod decode;
 mod entity_key;
+mod false_rows;
 pub(crate) mod framing;
 mod gate;
 mod handler;
@@ -27,6 +28,7 @@ mod publisher;
 mod reading;
 pub(crate) mod record;
 mod removals;
+mod shown_keys;
 pub(crate) mod start;
 mod status;
 mod stray_keys;

@@ -79,6 +79,8 @@ async fn keys_prefixes_and_tombstones_of_kafkas_tools_are_understood() {
         ("4", Some("\0\0\0\0\x07\x08avro")),
         (r#"{"schema":{},"payload":{"ID":"4"}}"#, Some("\0\0\0\0\x07\0\x12\x05first")),
         ("\0\0\0\0\x08{\"id\":4}", Some("\0\0\0\0\x07\x04\x02\0\x12\x06nested")),
+        ("4", Some("")),
+        ("4", Some(r#"{"text": "gone", "__deleted": "true"}"#)),
         (r#"{"id":5}"#, Some(r#"{"id": "4", "text": "own"}"#)),
         (r#"{"id":4,"line":1}"#, Some(r#"{"text": "whole"}"#)),
         ("\0\0\0\0\0\0\0\x7f", Some(r#"{"text": "binary"}"#)),
@@ -92,12 +94,24 @@ async fn keys_prefixes_and_tombstones_of_kafkas_tools_are_understood() {
         send("news", &[(key, Some("{}")), (key, Some(r#"{"id": 7}"#)), (key, None)]).await;
     }
     send("news", &[("8", Some(r#"{"id": 0}"#)), ("8", None), ("0", Some("{}"))]).await;
+    send("news", &[("70", Some(r#"{"id": 71,"#)), ("70", None)]).await;
+    let like_a_long = "\0\0\0\0\x01\0\x08\x0c";
+    send("news", &[(like_a_long, Some(r#"{"id": 12}"#)), (like_a_long, None)]).await;
+    has_texts(&host, "12", &["touched", "forgotten"]).await;
     let life = ["touched", "touched", "forgotten"];
     has_texts(&host, "7", &[&life[..], &life[..], &["touched"][..], &life[..]].concat()).await;
     has_texts(&host, "0", &["touched"]).await;
-    becomes("the dead letters", 6, async || dead_letters(&host).await.len()).await;
+    becomes("the dead letters", 10, async || dead_letters(&host).await.len()).await;
     let letters = json!(dead_letters(&host).await).to_string();
-    for reason in ["Avro", "is a tombstone", "other columns", "would remove", "the last row"] {
+    for reason in [
+        "Avro",
+        "is a tombstone",
+        "other columns",
+        "would remove",
+        "the last row",
+        "is empty",
+        "live row",
+    ] {
         assert!(letters.contains(reason), "{reason}: {letters}");
     }
 }

@@ -30,7 +30,7 @@ pub const MESSAGE_TOPIC: &str = "message-topic";
 static LOGGED_FIELDS: Mutex<BTreeSet<(String, String)>> = Mutex::new(BTreeSet::new());
 static UNKNOWN_FIELDS: LazyLock<LogThrottle<String>> = LazyLock::new(LogThrottle::default);
 
-fn content_type(message: &TopicMessage) -> Option<String> {
+pub fn content_type(message: &TopicMessage) -> Option<String> {
     let given = message.header("ce-datacontenttype").or(message.header("content-type"))?;
     Some(given.split(';').next()?.trim().to_ascii_lowercase())
 }
@@ -138,8 +138,34 @@ pub fn request(method: &Method, message: &TopicMessage, keys: KeyForm) -> Result
         }
         _ => as_protobuf(&input, message)?,
     };
-    let json = || json_text(&message.data).ok().filter(|_| is_json(message)).map(Cow::into_owned);
-    entity_key::complete(method, message, keys, payload, json).map_err(|fault| fault.to_string())
+    entity_key::complete(method, message, keys, payload, || json(message))
+        .map_err(|fault| fault.to_string())
+}
+
+/// The text of the data, if that is JSON.
+pub fn json(message: &TopicMessage) -> Option<String> {
+    if !is_json(message) {
+        return None;
+    }
+    json_text(&message.data).ok().map(Cow::into_owned)
+}
+
+/// The data without the members that are no part of the entity key. None unless it is JSON with a field of the request.
+pub fn key_members(input: &MessageDescriptor, message: &TopicMessage) -> Option<String> {
+    let text = json(message)?;
+    let members = json_members::of(framing::connect_payload(&text).unwrap_or(&text))?;
+    let paths = key::key_paths(input);
+    let mut has_field = false;
+    let mut kept = Vec::new();
+    for (name, value) in members {
+        let field = input.fields().find(|field| json_members::resembles(field, &name));
+        let Some(field) = field else { continue };
+        has_field = true;
+        if paths.iter().any(|path| path.first() == Some(&field)) {
+            kept.push(format!("\"{}\":{value}", field.name()));
+        }
+    }
+    has_field.then(|| format!("{{{}}}", kept.join(",")))
 }
 
 /// Protobuf may begin like JSON, with a line break and a brace. But no field begins with a brace.

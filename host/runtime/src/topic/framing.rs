@@ -1,9 +1,12 @@
 //! Removes what Kafka's tools put around keys and data: the schema registry's prefix, and the envelope of Kafka Connect.
 
 use prost::encoding::decode_varint;
+use serde_json::Value;
 
 use crate::limits::MESSAGE_HEADER_BYTES_MAX;
 use stead_codec::json_members;
+
+const CONNECT_DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
 
 /// How a Kafka key becomes an entity's id.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -52,6 +55,23 @@ pub fn connect_payload(text: &str) -> Option<&str> {
     member("schema").and(member("payload"))
 }
 
+/// Whether Connect's envelope has a `Decimal` in the converter's default format, which is base64.
+pub fn has_encoded_decimal(text: &str) -> bool {
+    if !text.contains(CONNECT_DECIMAL) {
+        return false;
+    }
+    let Ok(envelope) = serde_json::from_str::<Value>(text) else { return false };
+    let is_encoded =
+        |schema: &Value, value: &Value| schema["name"] == CONNECT_DECIMAL && value.is_string();
+    let schema = &envelope["schema"];
+    let payload = &envelope["payload"];
+    let mut columns = schema["fields"].as_array().into_iter().flatten();
+    is_encoded(schema, payload)
+        || columns.any(|column| {
+            is_encoded(column, &payload[column["field"].as_str().unwrap_or_default()])
+        })
+}
+
 /// A key is text if it is UTF-8 without control characters other than white space.
 pub fn as_text(key: &[u8]) -> Option<&str> {
     let is_control = |sign: char| sign.is_ascii_control() && !sign.is_ascii_whitespace();
@@ -64,6 +84,8 @@ pub fn as_text(key: &[u8]) -> Option<&str> {
 pub fn key_text(key: &[u8], reading: KeyReading) -> (String, KeyForm) {
     let text = match as_text(key) {
         _ if reading == KeyReading::Verbatim => std::str::from_utf8(key).ok(),
+        // Without its schema, the base64 would pass for the id.
+        Some(text) if reading == KeyReading::Unwrapped && has_encoded_decimal(text) => Some(text),
         Some(text) if text.len() > MESSAGE_HEADER_BYTES_MAX => connect_payload(text).or(Some(text)),
         text => text,
     };

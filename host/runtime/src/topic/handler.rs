@@ -10,14 +10,15 @@ use crate::limits;
 use crate::request::{Caller, MessageCaller, ReplyFuture, Request};
 use crate::topic::backlog::TopicBacklog;
 use crate::topic::decode::{self, ANY};
+use crate::topic::false_rows;
 use crate::topic::gate::ReadingGates;
 use crate::topic::message::ReceivedMessage;
 use crate::topic::publisher::{PublishedEvent, TopicPublisher};
 use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
-use stead_common::broker::{BrokerError, BrokerTopic, DeliveryTicket};
+use stead_common::broker::{BrokerError, BrokerTopic, DeliveryTicket, TopicMessage};
 use stead_common::log::OPERATOR;
 use stead_common::trace::{self, SpanKind};
-use stead_common::{Address, Fence, Message, Repeater, Seq, Status, clock, text};
+use stead_common::{Address, EntityId, Fence, Message, Repeater, Seq, Status, clock, text};
 use stead_journal::{
     EffectId, EntityWrite, Journal, NewEffect, ShardChange, ShardWrite, StoreError, StoredCall,
 };
@@ -84,14 +85,28 @@ impl Subscribers {
                 return Err(unreadable("it has no CloudEvents type, by which its method is found"));
             }
         };
-        let payload = decode::request(method, &message.content, message.keys)
-            .map_err(|it| unreadable(&it))?;
+        let payload = decode::request(method, &message.content, message.keys).map_err(|fault| {
+            match false_rows::find(method, &message.content) {
+                Some(cause) => unreadable(&format!("{fault}; {cause}")),
+                None => unreadable(&fault),
+            }
+        })?;
         Ok(Some(Request {
             metadata: message.content.headers.clone(),
             idempotency_key: Some(message.idempotency_key.clone()),
             request_id: format!("message-{}", message.id()).into(),
             ..Request::new(service.clone(), method.clone(), payload)
         }))
+    }
+
+    /// The entity of a row that cannot be read as a whole, if its key fields can.
+    pub fn entity_of_unreadable(&self, row: &ReceivedMessage) -> Option<EntityId> {
+        let (_, method) = self.taker(row.content.header("ce-type"))?;
+        let data = decode::key_members(&method.descriptor.input(), &row.content)?;
+        let content =
+            TopicMessage { key: None, headers: row.content.headers.clone(), data: data.into() };
+        let payload = decode::request(method, &content, row.keys).ok()?;
+        method.key.as_ref()?.read(&payload).ok()
     }
 
     /// None if the message is for an action, or cannot be read.

@@ -15,14 +15,30 @@ use stead_registry::wire::{self, WireValue};
 /// Debezium adds one of these columns when it routes several tables to one topic.
 const ROUTED_TABLE: [&str; 2] = ["__dbz__physicalTableIdentifier", "__dbz__sourceIdentifier"];
 const UUID_BYTES: usize = 16;
+/// An optional value is a union of null and its type, and begins with the index of its branch.
+const AVRO_SECOND_BRANCH: u8 = 2;
 
 /// Why a key names no entity. Each text follows the key in a sentence.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub enum KafkaKeyFault {
     #[error("has other columns; give the request's key fields their names, or a json_name")]
     OtherColumns,
-    #[error("has no value for that; send it as text or JSON")]
+    #[error("lacks the column {0}; add that column to the Kafka key")]
+    MissingColumn(String),
+    #[error("has null, or no single value, in the column {0}; send a text or a number there")]
+    NullColumn(String),
+    #[error("is null, empty or a list; send the entity's id as the key")]
+    Null,
+    #[error("is a single value; send a JSON object with a member for each key field")]
+    NoColumns,
+    #[error("is no plain value of the type {0}; send one, or make the key field a string")]
+    OtherType(String),
+    #[error("has a Decimal in base64; set decimal.format=NUMERIC in Connect's JSON converter")]
+    EncodedDecimal,
+    #[error("is binary, in no form that fits the key fields; send it as text or JSON")]
     NoValue,
+    #[error("may mean {0:?}, or be a record of the schema registry; send it as text or JSON")]
+    MayBeRecord(String),
     #[error("may mean {0:?} or {1:?}; send it as text or JSON")]
     TwoReadings(String, String),
 }
@@ -42,6 +58,9 @@ pub fn values(key: &[u8], fields: &[FieldDescriptor]) -> Result<Vec<String>, Kaf
         let inner = String::from_utf8_lossy(inner).into_owned();
         return Err(KafkaKeyFault::TwoReadings(text.to_owned(), inner));
     }
+    if framing::has_encoded_decimal(text) {
+        return Err(KafkaKeyFault::EncodedDecimal);
+    }
     let payload = framing::connect_payload(text);
     if let Some(mut columns) = json_columns(text).or_else(|| printed_columns(text)) {
         if columns.len() > fields.len() {
@@ -55,7 +74,22 @@ pub fn values(key: &[u8], fields: &[FieldDescriptor]) -> Result<Vec<String>, Kaf
         None if text == "null" => None,
         None => Some(serde_json::from_str(text).unwrap_or_else(|_| text.to_owned())),
     };
-    value.and_then(|value| single(&value, fields)).ok_or(KafkaKeyFault::NoValue)
+    let value = value.filter(|value| !value.is_empty()).ok_or(KafkaKeyFault::Null)?;
+    let [field] = fields else { return Err(KafkaKeyFault::NoColumns) };
+    single(&value, fields).ok_or_else(|| KafkaKeyFault::OtherType(format!("{:?}", field.kind())))
+}
+
+/// Whether some serializer writes the value as this binary key.
+pub fn may_mean(key: &[u8], value: &str) -> bool {
+    let mut readings = registry_record(key).map(values_in).unwrap_or_default();
+    readings.extend(big_endian(key).map(|number| number.to_string()));
+    readings.iter().any(|reading| reading == value)
+}
+
+/// Whether the id is made of all bytes of a key that begins like the registry's prefix.
+pub fn includes_schema_id(key: &[u8], id: &str) -> bool {
+    let is_long = || big_endian(key).is_some_and(|number| number.to_string() == id);
+    registry_record(key).is_some() && (is_long() || hex::encode(key) == id)
 }
 
 /// Whether the text begins with the length of its rest, as a string does in Avro or protobuf.
@@ -101,15 +135,22 @@ fn by_name(
     columns: &[KeyColumn],
     fields: &[FieldDescriptor],
 ) -> Result<Vec<String>, KafkaKeyFault> {
-    if columns.len() != fields.len() {
+    if columns.len() > fields.len() {
         return Err(KafkaKeyFault::OtherColumns);
     }
     let mut values = Vec::new();
     for field in fields {
         let exact = columns.iter().find(|(name, _)| name == field.name());
         let similar = || columns.iter().find(|(name, _)| json_members::resembles(field, name));
-        let (_, value) = exact.or_else(similar).ok_or(KafkaKeyFault::OtherColumns)?;
-        values.push(value.clone().ok_or(KafkaKeyFault::NoValue)?);
+        let name = || field.name().to_owned();
+        match exact.or_else(similar) {
+            Some((_, Some(value))) => values.push(value.clone()),
+            Some((_, None)) => return Err(KafkaKeyFault::NullColumn(name())),
+            None if columns.len() < fields.len() => {
+                return Err(KafkaKeyFault::MissingColumn(name()));
+            }
+            None => return Err(KafkaKeyFault::OtherColumns),
+        }
     }
     Ok(values)
 }
@@ -150,16 +191,29 @@ fn printed_columns(key: &str) -> Option<Vec<KeyColumn>> {
     Some(columns)
 }
 
+/// A schema's id that needs all four bytes is more likely a part of random ones.
+fn looks_framed(key: &[u8]) -> bool {
+    key.starts_with(&[0, 0]) && key.len() > 5
+}
+
+/// The bytes after the registry's prefix. Schemas are numbered from 1.
+fn registry_record(key: &[u8]) -> Option<&[u8]> {
+    if !looks_framed(key) || key.starts_with(&[0; 5]) {
+        return None;
+    }
+    framing::after_schema_id(key)
+}
+
 fn binary_value(key: &[u8], field: &FieldDescriptor) -> Result<String, KafkaKeyFault> {
-    // Schemas are numbered from 1, and an id that needs all four bytes is more likely a part of random ones.
-    let looks_framed = key.starts_with(&[0, 0]) && key.len() > 5;
-    let has_schema = looks_framed && !key.starts_with(&[0; 5]);
-    let record = if has_schema { framing::after_schema_id(key) } else { None };
+    let record = registry_record(key);
     let mut readings = BTreeSet::new();
     if field.kind() == Kind::String {
         readings.extend(record.into_iter().flat_map(texts_in).flatten());
+        if !readings.is_empty() {
+            readings.extend(record.into_iter().flat_map(values_in));
+        }
         let may_be_uuid = key.len() == UUID_BYTES && readings.is_empty();
-        if !looks_framed || key.len() == size_of::<i64>() || may_be_uuid {
+        if !looks_framed(key) || key.len() == size_of::<i64>() || may_be_uuid {
             readings.insert(hex::encode(key));
         }
     } else {
@@ -172,8 +226,37 @@ fn binary_value(key: &[u8], field: &FieldDescriptor) -> Result<String, KafkaKeyF
     }
     match (readings.pop_first(), readings.pop_first()) {
         (Some(one), Some(other)) => Err(KafkaKeyFault::TwoReadings(one, other)),
+        (Some(one), None) if includes_schema_id(key, &one) && record.is_some_and(may_be_record) => {
+            Err(KafkaKeyFault::MayBeRecord(one))
+        }
         (only, _) => only.ok_or(KafkaKeyFault::NoValue),
     }
+}
+
+/// The readings of a record with one column of any type.
+fn values_in(record: &[u8]) -> Vec<String> {
+    let mut values: Vec<_> =
+        texts_in(record).into_iter().chain(numbers_in(record)).flatten().collect();
+    if let Some(optional) = record.strip_prefix(&[AVRO_SECOND_BRANCH]) {
+        let [_, text, _] = texts_in(optional);
+        let [_, number, _] = numbers_in(optional);
+        values.extend(text.into_iter().chain(number));
+    }
+    values
+}
+
+/// Only for the few bytes of a `Long` or a UUID, because it tries every way to divide them.
+fn may_be_record(record: &[u8]) -> bool {
+    let is_protobuf = framing::after_message_indexes(record)
+        .is_some_and(|message| wire::fields(message).all(|field| field.is_ok()));
+    is_protobuf || !values_in(record).is_empty() || are_avro_columns(record)
+}
+
+/// Whether the bytes are strings, and numbers that are not negative.
+fn are_avro_columns(record: &[u8]) -> bool {
+    let Some((number, rest)) = avro_long(record) else { return record.is_empty() };
+    let Ok(length) = usize::try_from(number) else { return false };
+    are_avro_columns(rest) || length > 0 && rest.get(length..).is_some_and(are_avro_columns)
 }
 
 /// As JSON, Avro and protobuf.

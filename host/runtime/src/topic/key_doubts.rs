@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::limits;
 use crate::request::Request;
 use crate::topic::entity_key::{self, MESSAGE_KEY};
-use crate::topic::framing::{KeyForm, KeyReading};
+use crate::topic::framing::{self, KeyForm, KeyReading};
 use crate::topic::message::ReceivedMessage;
 use crate::topic::{decode, kafka_key};
 use stead_common::{Address, EntityId, Seq};
@@ -24,8 +24,13 @@ const TWO_ENTITIES: &str = "another entity is stored for this message's Kafka ke
     whole key as the id; the message does not reach that entity, so move or remove its data yourself";
 const ROUTED: &str = "the Kafka key names a table, but the entity key does not, so rows of two tables with one id reach \
     one entity; make Debezium's key.field.name a key field, or set key.enforce.uniqueness=false if the ids are unique";
-const UNSEEN_ROW: &str = "this tombstone goes to the entity that its Kafka key names, but an earlier release may have \
-    read its row without comparing the key with the data; if they differed, restore this entity and remove the row's";
+const UNSEEN_ROW: &str = "this tombstone goes to the entity that its Kafka key names, but its row was unreadable, or an \
+    earlier release may have read it without comparing the key with the data; if they differed, restore this entity and \
+    remove the row's";
+const SCHEMA_ID: &str = "the entity's id is made of the whole Kafka key, which begins like the schema registry's prefix; if \
+    the key is Avro or protobuf, that is the wrong id, so send the keys as text or JSON";
+const DECIMAL: &str = "the Kafka key has a Decimal in base64, which is not decoded; decimal.format=NUMERIC in Connect's JSON \
+    converter sends the number, which names another entity than its base64";
 const MIXED_KEYS: &str = "some Kafka keys are binary, and others of the same length are read as text; if all are binary, \
     the latter reach other entities than they should, so send the keys as text or JSON";
 const PREFIXED_KEY: &str = "the Kafka key is read as text, but begins with its length, as in Avro or protobuf; if it is \
@@ -52,7 +57,14 @@ impl SeenKeys {
         if form.is_hexadecimal {
             let length = key.len() / 2;
             let is_first = self.binary_lengths.insert(length);
-            return (is_first && self.text_lengths.contains(&length)).then_some(MIXED_KEYS);
+            if is_first && self.text_lengths.contains(&length) {
+                return Some(MIXED_KEYS);
+            }
+            let bytes = hex::decode(key).ok()?;
+            return kafka_key::includes_schema_id(&bytes, id.as_str()).then_some(SCHEMA_ID);
+        }
+        if framing::has_encoded_decimal(key) {
+            return Some(DECIMAL);
         }
         if key != id.as_str() {
             return None;
@@ -89,6 +101,13 @@ impl KeyDoubts {
             return of_form;
         }
         seen.doubt_of_row(key, message).or(of_form)
+    }
+
+    /// An earlier row with the same key says nothing about the tombstone of this one.
+    pub fn note_unreadable(&self, message: &ReceivedMessage) {
+        if let Some(key) = message.content.header(MESSAGE_KEY) {
+            self.seen.lock().rows.remove(&xxh3_64(key.as_bytes()));
+        }
     }
 
     pub async fn find(

@@ -17,6 +17,8 @@ const SERVICE: &str = r#"syntax = "proto3"; import "stead/options.proto";
     service S { rpc Text(T) returns (T); rpc Number(N) returns (N); rpc Pair(P) returns (P); rpc Change(C) returns (C); }"#;
 const JSON: &[u8] = br#"{"n": 1}"#;
 const PROTOBUF: &[u8] = b"\x18\x01";
+const DECIMAL: &str = r#"{"payload":{"id":"A+k="},
+    "schema":{"fields":[{"field":"id","type":"bytes","name":"org.apache.kafka.connect.data.Decimal"}]}}"#;
 
 fn service() -> CheckedDescription {
     validate::check(&testing::describe_as("value", SERVICE, &[("S", "s")])).unwrap()
@@ -78,6 +80,7 @@ fn a_row_and_its_tombstone_reach_one_entity_or_none() {
         ("Number", b"\0\0\0\0\x07\0\x08\x07", None),
         ("Number", b"\0\0\0\0\x074", None),
         ("Number", b"\x10\x01", None),
+        ("Number", b"\0\0\0\0\x01\x31\x2d\0", Some("20000000")),
         ("Number", b"007", None),
         ("Number", b"000", None),
         ("Number", b"", None),
@@ -121,6 +124,7 @@ fn subscriptions_of_earlier_releases_keep_their_entities() {
         ("Text", Decoded, r#""b7""#, JSON, Some(r#""b7""#)),
         ("Text", Decoded, "\0\0\0\0\x07\x02a", JSON, Some("00000000070261")),
         ("Text", Decoded, "\n\tabcdefghi", JSON, Some("\n\tabcdefghi")),
+        ("Text", Decoded, DECIMAL, JSON, Some("A+k=")),
         ("Number", Verbatim, "7", JSON, Some("0")),
         ("Number", Decoded, "7", PROTOBUF, Some("0")),
         ("Number", Decoded, "", JSON, None),
@@ -129,4 +133,29 @@ fn subscriptions_of_earlier_releases_keep_their_entities() {
         let found = entity(&service, method, reading, key.as_bytes(), Some(data));
         assert_eq!(found.as_deref(), wanted, "{reading:?} {key:?}");
     }
+}
+
+#[test]
+fn a_key_that_names_no_entity_is_refused_with_its_cause() {
+    let service = service();
+    for (method, key, cause) in [
+        ("Number", "\0\0\0\0\x01\x0442", "a record of the schema registry"),
+        ("Number", "\0\0\0\0\x01\x02\x04\x06", "a record of the schema registry"),
+        ("Text", "\0\0\0\0\x01\0\x08\x0d", "a record of the schema registry"),
+        ("Text", "\0\0\0\0\x01\x08acme\x0aalice", "a record of the schema registry"),
+        ("Text", "\0\0\0\0\x01\x02D", r#""34" or "D""#),
+        ("Text", DECIMAL, "decimal.format=NUMERIC"),
+        ("Number", "CUST0001", "of the type int64"),
+        ("Number", r#"{"id":null}"#, "has null"),
+        ("Pair", r#"{"id":1}"#, "lacks the column line"),
+        ("Pair", "a-1", "is a single value"),
+    ] {
+        let mut delivery = Delivery { key: Some(key.into()), ..Delivery::default() };
+        let message = ReceivedMessage::of("g", Unwrapped, &mut delivery);
+        let method = &service.entity_types[0].methods[method];
+        let fault = decode::request(method, &message.content, message.keys).unwrap_err();
+        assert!(fault.contains(cause), "{key:?}: {fault}");
+    }
+    let numeric = DECIMAL.replace(r#""A+k=""#, "1001");
+    assert_eq!(entity(&service, "Text", Unwrapped, numeric.as_bytes(), None).unwrap(), "1001");
 }

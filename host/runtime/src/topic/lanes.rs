@@ -18,8 +18,9 @@ use crate::topic::key_doubts::KeyDoubts;
 use crate::topic::message::ReceivedMessage;
 use crate::topic::progress::ReadingProgress;
 use crate::topic::removals::{UnreadAtRemoval, was_unread};
+use crate::topic::shown_keys::ShownKeys;
 use crate::topic::stray_keys::{KeyVerdict, StrayKeys};
-use crate::topic::tombstones;
+use crate::topic::{false_rows, tombstones};
 use stead_common::broker::{Delivery, DeliveryTicket, TopicEvent, TopicLog};
 use stead_common::{Code, Fence, LogThrottle, Status, clock};
 use stead_journal::StoreError;
@@ -33,6 +34,7 @@ pub struct MessageLanes<'a> {
     keys: KeyReading,
     strays: StrayKeys,
     doubts: KeyDoubts,
+    shown: ShownKeys,
     /// The log at the start. Only a message that it had then can come again, or be a dead letter.
     log: &'a TopicLog,
     unread: &'a [UnreadAtRemoval],
@@ -80,6 +82,7 @@ impl<'a> MessageLanes<'a> {
             keys,
             strays,
             doubts: KeyDoubts::default(),
+            shown: ShownKeys::default(),
             log,
             unread,
             had_dead_letters,
@@ -194,6 +197,7 @@ impl<'a> MessageLanes<'a> {
             message.origin_ms = now_ms;
         }
         let subscribers = self.subscribers();
+        self.shown.name_tombstone(&mut message);
         let read = subscribers.request(&message);
         let request = read.as_ref().ok().and_then(Option::as_ref);
         let lane = request.and_then(|request| match &request.method.key {
@@ -203,10 +207,18 @@ impl<'a> MessageLanes<'a> {
                 .map(|id| tombstones::lane(&subscribers, &message, id).to_string()),
             None => message.subject().map(Into::into),
         });
-        let verdict = request.map(|request| KeyVerdict {
-            doubt: self.doubts.note(&message, request),
-            ..self.strays.judge(&subscribers, &message, request)
-        });
+        self.shown.note_row(&subscribers, &message, request);
+        let verdict = match &read {
+            Ok(Some(request)) => KeyVerdict {
+                doubt: self.doubts.note(&message, request),
+                ..self.strays.judge(&subscribers, &message, request)
+            },
+            Ok(None) => KeyVerdict::default(),
+            Err(_) => {
+                self.doubts.note_unreadable(&message);
+                self.strays.judge_unreadable(&subscribers, &message)
+            }
+        };
         let bytes = 2 * message.content.size() + request.map_or(0, |it| it.payload.len());
         let Delivery { ticket, at_ms, .. } = delivery;
         QueuedMessage {
@@ -215,7 +227,7 @@ impl<'a> MessageLanes<'a> {
             at_ms,
             lane,
             read: (subscribers.generation, read),
-            verdict: verdict.unwrap_or_default(),
+            verdict,
             bytes,
             _unfinished: self.handler.backlog.add(),
         }
@@ -276,7 +288,7 @@ impl<'a> MessageLanes<'a> {
         Ok(())
     }
 
-    /// The retry of a dead letter does not come here, so an operator can deliver a message despite its key.
+    /// The retry of a dead letter does not come here, so an operator can deliver a message despite these checks.
     async fn call(
         &self,
         message: &ReceivedMessage,
@@ -285,8 +297,11 @@ impl<'a> MessageLanes<'a> {
     ) -> Result<(), Status> {
         let journal = &self.handler.journal;
         let of_store = |error: StoreError| Status::unavailable(error.to_string());
-        if verdict.needs_store {
-            self.strays.store(journal, self.group).await.map_err(of_store)?;
+        if let Some(cause) = false_rows::find(&request.method, &message.content) {
+            if message.keys.reading == KeyReading::Unwrapped && request.method.key.is_some() {
+                return Err(Status::failed_precondition(cause));
+            }
+            self.warn(cause, &request, cause);
         }
         if let Some(refusal) = &verdict.refusal {
             return Err(refusal.clone());
@@ -304,9 +319,9 @@ impl<'a> MessageLanes<'a> {
     /// Tells the node's log and `stead logs`.
     fn warn(&self, subject: &'static str, request: &Request, reason: &str) {
         let Some(left_out) = self.warnings.admit(&subject, clock::now()) else { return };
-        let Ok(address) = request.address() else { return };
-        tracing::warn!(group = &**self.group, %address, reason, left_out, "a message may reach the wrong entity");
-        request.add_output(address.id.as_str(), Some(format!("{reason}\n")));
+        let id = request.address().map(|address| address.id.to_string()).unwrap_or_default();
+        tracing::warn!(group = &**self.group, id, reason, left_out, "a message may be misread");
+        request.add_output(&id, Some(format!("{reason}\n")));
     }
 
     /// Returns the result for the metrics. `counted` are the attempts that the function itself has failed.
@@ -316,6 +331,10 @@ impl<'a> MessageLanes<'a> {
         counted: &mut u32,
     ) -> Result<&'static str, Status> {
         let _permit = self.calls.acquire().await;
+        if queued.verdict.needs_store {
+            let stored = self.strays.store(&self.handler.journal, self.group).await;
+            stored.map_err(|error| Status::unavailable(error.to_string()))?;
+        }
         self.find_row_of_tombstone(queued).await?;
         let dead_letter = || queued.message.dead_letter_id(queued.at_ms);
         // A rejection leaves no receipt, and the same call might succeed now.

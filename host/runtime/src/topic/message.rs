@@ -1,7 +1,7 @@
 //! A message as the host keeps it: in memory until its call has ended, and in a dead letter.
 //!
 //! A message with malformed NATS headers, or with too long a subject or type, becomes a dead letter that no retry can
-//! deliver. A Kafka message with an empty value, or with the text `null`, is an ordinary message and not a tombstone.
+//! deliver. A Kafka message with an empty value, or with the text `null`, is not a tombstone.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};

@@ -50,7 +50,7 @@ pub struct PositionRecord {
     pub stray_keys: Option<StrayKeysRecord>,
 }
 
-/// The Kafka keys whose last row was for another entity than the key names.
+/// The Kafka keys whose last row was for another entity than the key names, or for an unknown one.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct StrayKeysRecord {
     #[prost(fixed64, repeated, tag = "1")]

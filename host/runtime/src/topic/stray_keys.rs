@@ -1,4 +1,4 @@
-//! Remembers the Kafka keys whose last row was for another entity than the key names, and holds back their tombstones.
+//! Remembers the Kafka keys whose last row may have been for another entity than the key names, and holds back their tombstones.
 
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
@@ -10,15 +10,15 @@ use crate::topic::framing::KeyReading;
 use crate::topic::handler::Subscribers;
 use crate::topic::message::ReceivedMessage;
 use crate::topic::record::{PositionRecord, StrayKeysRecord};
-use crate::topic::tombstones;
+use crate::topic::{false_rows, tombstones};
 use stead_common::Status;
 use stead_journal::{Journal, StoreError};
 use stead_registry::host_record::{HostRecord, RecordKey};
 
-const STRAY_TOMBSTONE: &str = "the last row with this tombstone's Kafka key was for another entity than the key names; \
-    remove the row's entity yourself and drop this dead letter, or retry it to remove the key's entity";
+const STRAY_TOMBSTONE: &str = "the last row with this tombstone's Kafka key was unreadable, or for another entity than the \
+    key names; remove the row's entity yourself and drop this dead letter, or retry it to remove the key's entity";
 const UNCHECKED_TOMBSTONE: &str = "this tombstone may remove another entity than its row's, because too many rows have \
-    had the Kafka key of another entity; publish with the entity's id as the key";
+    been unreadable or had the Kafka key of another entity; publish with the entity's id as the key";
 
 pub struct StrayKeys(Mutex<StrayKeysRecord>);
 
@@ -61,22 +61,17 @@ impl StrayKeys {
             }
             return verdict;
         }
-        let Some(mismatch) = tombstones::mismatch(subscribers, message, request) else {
-            if let Some(place) = place {
+        let Ok(address) = request.address() else { return verdict };
+        let Some(mismatch) = tombstones::mismatch(subscribers, message, &address.id) else {
+            if let Some(place) = place
+                && false_rows::find(&request.method, &message.content).is_none()
+            {
                 strays.hashes.swap_remove(place);
                 verdict.needs_store = true;
             }
             return verdict;
         };
-        if place.is_none() {
-            let is_full = strays.hashes.len() >= limits::SUBSCRIPTION_STRAY_KEYS_MAX;
-            verdict.needs_store = !is_full || !strays.has_more;
-            if is_full {
-                strays.has_more = true;
-            } else {
-                strays.hashes.push(hash);
-            }
-        }
+        verdict.needs_store = remember(&mut strays, hash);
         if message.keys.reading == KeyReading::Unwrapped {
             verdict.refusal = Some(mismatch);
         } else {
@@ -85,8 +80,40 @@ impl StrayKeys {
         verdict
     }
 
+    /// Like `judge`, for a message that gives no request.
+    pub fn judge_unreadable(&self, subscribers: &Subscribers, row: &ReceivedMessage) -> KeyVerdict {
+        let mut verdict = KeyVerdict::default();
+        let Some(key) = row.content.header(MESSAGE_KEY) else { return verdict };
+        if entity_key::is_tombstone(&row.content)
+            || tombstones::entity_of_key(subscribers, row).is_none()
+        {
+            return verdict;
+        }
+        let is_stray = match subscribers.entity_of_unreadable(row) {
+            Some(own) => tombstones::mismatch(subscribers, row, &own).is_some(),
+            // An older subscription gets the warning of `KeyDoubts`.
+            None => row.keys.reading == KeyReading::Unwrapped,
+        };
+        if is_stray {
+            verdict.needs_store = remember(&mut self.0.lock(), xxh3_64(key.as_bytes()));
+        }
+        verdict
+    }
+
     pub async fn store(&self, journal: &Journal, group: &str) -> Result<(), StoreError> {
         let note = |record: &mut PositionRecord| record.stray_keys = Some(self.0.lock().clone());
         HostRecord::change(journal, RecordKey::Position(group), note).await
     }
+}
+
+/// Returns whether the record has changed.
+fn remember(strays: &mut StrayKeysRecord, hash: u64) -> bool {
+    if strays.hashes.contains(&hash) {
+        return false;
+    }
+    if strays.hashes.len() >= limits::SUBSCRIPTION_STRAY_KEYS_MAX {
+        return !std::mem::replace(&mut strays.has_more, true);
+    }
+    strays.hashes.push(hash);
+    true
 }

@@ -24,11 +24,10 @@ pub fn lane(subscribers: &Subscribers, message: &ReceivedMessage, id: EntityId) 
 pub fn mismatch(
     subscribers: &Subscribers,
     row: &ReceivedMessage,
-    request: &Request,
+    own: &EntityId,
 ) -> Option<Status> {
     let of_key = entity_of_key(subscribers, row)?;
-    let own = request.address().ok()?.id;
-    if own == of_key || is_older_id(row, &own) {
+    if *own == of_key || is_older_id(row, own) {
         return None;
     }
     Some(Status::failed_precondition(format!(
@@ -62,7 +61,7 @@ fn is_older_id(message: &ReceivedMessage, id: &EntityId) -> bool {
 }
 
 /// None if no entity would get a tombstone with the message's key.
-fn entity_of_key(subscribers: &Subscribers, message: &ReceivedMessage) -> Option<EntityId> {
+pub fn entity_of_key(subscribers: &Subscribers, message: &ReceivedMessage) -> Option<EntityId> {
     if subscribers.skip_tombstones() {
         return None;
     }
@@ -73,8 +72,10 @@ fn entity_of_key(subscribers: &Subscribers, message: &ReceivedMessage) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::topic::false_rows;
     use crate::topic::key_doubts::KeyDoubts;
     use crate::topic::record::PositionRecord;
+    use crate::topic::shown_keys::ShownKeys;
     use crate::topic::stray_keys::StrayKeys;
     use stead_common::broker::{BrokerTopic, Delivery};
     use stead_common::telemetry::Metrics;
@@ -85,7 +86,7 @@ mod tests {
     use stead_registry::{DeployRequest, Registry};
 
     const SERVICE: &str = r#"syntax = "proto3"; import "stead/options.proto";
-        message R { string id = 1 [(stead.entity_key) = true]; }
+        message R { string id = 1 [(stead.entity_key) = true]; int32 n = 2; }
         service S { rpc Put(R) returns (R) { option (stead.subscribe) = {topic: "t"}; }
                     rpc Remove(R) returns (R) { option (stead.subscribe) = {topic: "t", type: "stead.Tombstone"}; } }"#;
 
@@ -158,6 +159,85 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn an_unreadable_row_holds_back_its_tombstone_unless_it_is_for_the_keys_entity() {
+        use KeyReading::{Decoded, Unwrapped};
+        let (_, subscribers) = with_stored(SERVICE, "a").await;
+        for (reading, data, is_refused) in [
+            (Unwrapped, r#"{"id":"b","n":"x"}"#, true),
+            (Unwrapped, r#"{"id":"a","n":"x"}"#, false),
+            (Unwrapped, r#"{"n":"x"}"#, false),
+            (Unwrapped, r#"{"after":{"id":"b"}}"#, true),
+            (Unwrapped, "{", true),
+            (Decoded, r#"{"id":"b","n":"x"}"#, true),
+            (Decoded, "{", false),
+        ] {
+            let strays = StrayKeys::new(&PositionRecord::default());
+            let row = received(reading, "a", Some(data));
+            assert_eq!(
+                strays.judge_unreadable(&subscribers, &row).needs_store,
+                is_refused,
+                "{data}"
+            );
+            let tombstone = received(reading, "a", None);
+            let request = subscribers.request(&tombstone).unwrap().unwrap();
+            let verdict = strays.judge(&subscribers, &tombstone, &request);
+            assert_eq!(verdict.refusal.is_some(), is_refused, "{reading:?} {data}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_the_last_row_with_an_ambiguous_key_shows_its_reading() {
+        let (_, subscribers) = with_stored(SERVICE, "a").await;
+        let shown = ShownKeys::default();
+        for (key, data, wanted) in [
+            ("\0\0\0\0\x01\x0411", r#"{"id":"11"}"#, Some("11")),
+            ("\0\0\0\0\x01\x0411", r#"{"id":"12"}"#, None),
+            ("\0\0\0\0\x01\0\x08\x0c", r#"{"id":"12"}"#, Some("12")),
+            ("\0\0\0\0\x01\x02D", r#"{"id":"34"}"#, Some("34")),
+            ("\0\0\0\0\x01\x02D", "{}", None),
+        ] {
+            let row = received(KeyReading::Unwrapped, key, Some(data));
+            shown.note_row(&subscribers, &row, subscribers.request(&row).ok().flatten().as_ref());
+            let mut tombstone = received(KeyReading::Unwrapped, key, None);
+            shown.name_tombstone(&mut tombstone);
+            let request = subscribers.request(&tombstone).ok().flatten();
+            let id = request.map(|request| request.address().unwrap().id.to_string());
+            assert_eq!(id.as_deref(), wanted, "{key:?} {data}");
+        }
+    }
+
+    #[tokio::test]
+    async fn empty_values_and_debeziums_deletions_are_no_rows() {
+        let (_, subscribers) = with_stored(SERVICE, "a").await;
+        for (header, data, wanted) in [
+            (("other", ""), "", Some("is empty")),
+            (("content-type", "application/json"), "", Some("is empty")),
+            (("content-type", "application/protobuf"), "", None),
+            (("ce-type", "R"), "", None),
+            (("other", ""), "{}", None),
+            (("other", ""), r#"{"n":1,"__deleted":"false"}"#, None),
+            (
+                ("other", ""),
+                r#"{"schema":{},"payload":{"n":1,"__deleted":true}}"#,
+                Some("live row"),
+            ),
+            (("other", ""), r#"{"before":null,"after":{},"op":"c"}"#, Some("unwrap")),
+            (("other", ""), r#"{"n":1,"after":{},"op":"c"}"#, Some("unwrap")),
+        ] {
+            let mut row = received(KeyReading::Unwrapped, "a", Some(data));
+            row.content.headers.push((header.0.into(), header.1.into()));
+            let cause = match subscribers.request(&row) {
+                Ok(request) => {
+                    false_rows::find(&request.unwrap().method, &row.content).map(String::from)
+                }
+                Err(status) => Some(status.message),
+            };
+            assert_eq!(cause.is_some(), wanted.is_some(), "{header:?} {data}: {cause:?}");
+            assert!(cause.unwrap_or_default().contains(wanted.unwrap_or_default()), "{data}");
+        }
+    }
+
+    #[tokio::test]
     async fn a_message_that_may_reach_the_wrong_entity_has_a_warning() {
         use KeyReading::{Decoded, Unwrapped, Verbatim};
         let routed = r#"{"id":"a","__dbz__physicalTableIdentifier":"db.t1"}"#;
@@ -190,6 +270,7 @@ mod tests {
             (Decoded, "a", None, Some("an earlier release may have")),
             (Decoded, "a", Some("{}"), None),
             (Decoded, "a", None, None),
+            (Decoded, "\0\0\0\0\x01\x02D", Some("{}"), Some("registry's prefix")),
             (Unwrapped, "1234", Some("{}"), None),
             (Unwrapped, "123\0", Some("{}"), Some("same length")),
             (Unwrapped, "1235", Some("{}"), Some("same length")),
