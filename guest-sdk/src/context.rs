@@ -148,11 +148,6 @@ impl<E: 'static> Context<E> {
         Ok(Reply(ReplyKind::Then(Box::new(compute))))
     }
 
-    /// Ends a turn of a connection or a streamed command without a reply.
-    pub fn send_nothing<T>(&self) -> Outcome<E, T> {
-        Ok(Reply(ReplyKind::Nothing))
-    }
-
     /// Lets another function answer instead, once the events or the state are durable. It receives
     /// the caller's metadata, and that of `call`.
     pub fn forward<R>(&self, call: Call<R>) -> Outcome<E, R> {
@@ -430,6 +425,13 @@ impl<R: Replicated> Context<R> {
     /// Ends the stream of a streamed command after the reply of this turn. No further turn follows.
     pub fn end_stream(&mut self) {
         self.changes.get_or_insert_with(|| Box::new(StreamEnded));
+    }
+}
+
+impl<R: 'static> Context<R> {
+    /// Ends a turn of a connection or a streamed command without a reply.
+    pub fn send_nothing<T>(&self) -> Outcome<R, T> {
+        Ok(Reply(ReplyKind::Nothing))
     }
 }
 
