@@ -40,6 +40,23 @@ def test_the_environ_has_the_request_and_passes_the_standard_validator(body):
     assert (seen["CONTENT_LENGTH"], seen["lines"]) == ("4", [b"a\n", b"bc"])
 
 
+def test_a_get_may_have_a_body_of_unknown_length():
+    def app(environ, start_response):
+        start_response("200 OK", TEXT)
+        return [environ["wsgi.input"].read(int(environ["CONTENT_LENGTH"]))]
+
+    assert http_scenario(app).fetch("/", method="GET", body=[b"a", b"b"]).body == b"ab"
+
+
+def test_a_dropped_header_is_logged_once_without_its_value(capsys):
+    web = http_scenario(lambda environ, start_response: start_response("200 OK", TEXT) and [])
+    for _ in range(2):
+        web.fetch("/", headers={"api_key": "private"})
+    web.fetch("/", headers={f"x_{number}": "" for number in range(50)})
+    log = capsys.readouterr().err
+    assert (log.count("api_key"), log.count("private"), log.count("is left out")) == (1, 0, 32)
+
+
 def test_a_short_response_leaves_in_one_piece():
     web = http_scenario(lambda environ, start_response: start_response("200 OK", TEXT) and [b"hello"])
     assert web.fetch("/").headers["content-length"] == "5"

@@ -7,8 +7,11 @@ import zlib
 from http.server import BaseHTTPRequestHandler
 
 import pytest
+from a2wsgi import WSGIMiddleware
+from asgiref.wsgi import WsgiToAsgi
 from guest import frameworks
 from hosting import serving
+from stead._aio import lengths
 from stead.testing import http_scenario, start_host
 
 PROJECT = """
@@ -100,6 +103,24 @@ def test_a_framework_has_sessions_templates_streams_async_views_and_uploads(site
     body = b'--edge\r\ncontent-disposition: form-data; name="file"; filename="a"\r\n\r\n%b\r\n--edge--\r\n' % content
     response = site("/upload", body=body, headers={"content-type": "multipart/form-data; boundary=edge"})
     assert response.text() == str(zlib.crc32(content))
+
+
+@pytest.mark.parametrize("adapter", [WsgiToAsgi, WSGIMiddleware])
+def test_a_body_of_unknown_length_passes_an_adapter_or_is_logged(adapter, capsys):
+    @adapter
+    def app(environ, start_response):
+        start_response("200 OK", [])
+        return [environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH", 0)))]
+
+    async def wrapped(scope, receive, send):
+        if scope["type"] == "http":
+            await app(scope, receive, send)
+
+    lengths._warn_once.cache_clear()
+    assert http_scenario(app).fetch("/", body=[b"a", b"b"]).body == b"ab"
+    assert "no content-length" not in capsys.readouterr().err
+    http_scenario(wrapped).fetch("/", body=[b"a", b"b"])
+    assert f"behind {adapter.__module__} may take its body for empty" in capsys.readouterr().err
 
 
 def test_boto3_stores_objects_with_the_keys_of_the_environment(evaluate, store):

@@ -12,6 +12,7 @@ from urllib.parse import unquote
 
 from stead import _host, _tasks
 from stead._aio.handlers import send
+from stead._aio.lengths import add_length
 from stead._aio.loop import Loop
 from stead._aio.messages import HandlerRequest, HandlerResponse, Header
 from stead._contract import NO_ANSWER, Reply
@@ -58,6 +59,7 @@ class Exchange:
 
     async def run(self, app: App, root_path: str, state: dict[str, Any]) -> None:
         try:
+            await add_length(self._request, app)
             await app(self._scope(root_path, state), self._receive, self._send)
         except (Exception, asyncio.CancelledError) as error:
             if self._gone is None or not _is_disconnect(error):

@@ -14,18 +14,30 @@ from stead._aio.exchange import ClientDisconnect
 WsgiApp = Callable[[Any, Any], Iterable[bytes]]
 Event = Mapping[str, Any]
 
+#: Clients choose the names of headers, so an instance logs only so many.
+LOGGED_HEADERS_MAX = 32
+
 
 class Adapter:
     def __init__(self, app: WsgiApp) -> None:
         self.app = app
+        self._logged_headers: set[bytes] = set()
 
     async def __call__(self, scope: Event, receive: Any, send: Any) -> None:
         if scope["type"] != "http":
             return
+        self._log_dropped_headers(scope)
         loop = asyncio.get_running_loop()
         body = RequestBody(lambda: asyncio.run_coroutine_threadsafe(receive(), loop).result())
         response = Response(lambda event: asyncio.run_coroutine_threadsafe(send(event), loop).result())
         await loop.run_in_executor(None, self._respond, scope, body, response)
+
+    def _log_dropped_headers(self, scope: Event) -> None:
+        for name, _ in scope["headers"]:
+            if b"_" in name and name not in self._logged_headers and len(self._logged_headers) < LOGGED_HEADERS_MAX:
+                self._logged_headers.add(name)
+                text = f"the request's header {name.decode():.100} is left out, because WSGI cannot tell _ from -"
+                print(f"warning: {text}: let the client write it with -", file=sys.stderr, flush=True)
 
     def _respond(self, scope: Event, body: RequestBody, response: Response) -> None:
         pieces = self.app(_environ(scope, body), response.start)
@@ -114,7 +126,7 @@ def _environ(scope: Event, body: RequestBody) -> dict[str, Any]:
     if not port.isdigit():
         server = authority
         port = "443" if scope["scheme"] == "https" else "80"
-    environ = {
+    return {
         **headers,
         "REQUEST_METHOD": scope["method"],
         "SCRIPT_NAME": script_name,
@@ -132,12 +144,6 @@ def _environ(scope: Event, body: RequestBody) -> dict[str, Any]:
         "wsgi.multiprocess": True,
         "wsgi.run_once": False,
     }
-    if "CONTENT_LENGTH" not in headers and scope["method"] not in ("GET", "HEAD"):
-        # Django would take a body of unknown length for an empty one.
-        whole = body.readall()
-        environ["CONTENT_LENGTH"] = str(len(whole))
-        environ["wsgi.input"] = io.BytesIO(whole)
-    return environ
 
 
 def _header_variables(headers: Iterable[tuple[bytes, bytes]]) -> dict[str, str]:
