@@ -1,7 +1,9 @@
 import os
+from types import SimpleNamespace
 from typing import Any
+from urllib.request import getproxies_environment
 
-from stead import Action, ActionContext, Code, Message
+from stead import Action, ActionContext, Code, Message, _ambient, _environment, _host
 from stead.message import field
 from stead.service import Service, rpc
 from stead.testing import scenario
@@ -45,3 +47,25 @@ def test_the_environment_has_the_settings_and_secrets_of_the_present_call(monkey
         call(action.with_secret("SHOP_KEY", key)).then_nothing()
         assert seen.pop() == {"SHOP_URL": "deployed", "SHOP_KEY": key}
     assert "SHOP_KEY" not in os.environ
+
+
+def test_a_printed_environment_hides_secrets_and_a_copy_is_logged(capsys) -> None:
+    def handler(self, ctx, request):
+        is_hidden = "'SHOP_KEY': '<secret>'" in str(os.environ)
+        assert is_hidden
+        getproxies_environment()
+        assert capsys.readouterr().err == ""
+        os.environ.copy()
+
+    call(acting(handler).with_secret("SHOP_KEY", "private")).then_nothing()
+    assert "reads all of os.environ, which has secrets" in capsys.readouterr().err
+
+
+def test_a_view_that_misses_a_variable_is_logged_once(monkeypatch, capsys) -> None:
+    monkeypatch.setattr(_host, "current", SimpleNamespace(tasks=None))
+    monkeypatch.setattr(_ambient, "metadata", ())
+    variables = _environment.Variables({b"OWN": b"1"})
+    for file in ("shop/view.py", "shop/view.py", "/packages/other.py"):
+        exec(compile("variables.get(b'OWN')\nvariables.get(b'COLOUR')", file, "exec"), {"variables": variables})
+    (line,) = capsys.readouterr().err.splitlines()
+    assert line.startswith("warning: shop/view.py:2 reads os.environ, which has no settings")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator, MutableMapping
+from collections.abc import ItemsView, Iterator, MutableMapping
 from types import FrameType
 from typing import Any
 
@@ -18,6 +18,8 @@ from stead.call import SETTING
 ADVICE = "read it in an action or an HTTP handler, or use ctx.setting"
 #: Their frames lie between this module and the code that reads a variable.
 MAPPING_MODULES = (__name__, "os", "collections.abc", "_collections_abc")
+#: These go through all variables, but only to pick their own.
+PICKING_PACKAGES = ("dotenv", "flask", "pydantic", "pydantic_settings", "urllib")
 
 
 class Variables(MutableMapping[Any, Any]):
@@ -55,7 +57,16 @@ class Variables(MutableMapping[Any, Any]):
 
     def __iter__(self) -> Iterator[Any]:
         misses.note(None, is_set=False)
+        if None in self._given().values():
+            misses.note_listed_secrets()
         return iter(self._keys())
+
+    def items(self) -> ItemsView[Any, Any]:
+        """Only `repr(os.environ)` calls it, whose text is likely to reach a log or a response."""
+        shown = dict(self._own)
+        for name, value in self._given().items():
+            shown[os.environ.encodekey(name)] = os.environ.encodevalue("<secret>" if value is None else value)
+        return shown.items()
 
     def __len__(self) -> int:
         return len(self._keys())
@@ -65,7 +76,7 @@ class Variables(MutableMapping[Any, Any]):
 
 
 class Misses:
-    """Warns of code that reads the environment where that lacks the settings."""
+    """Warns of code that reads the environment where that lacks the settings, or that may expose its secrets."""
 
     def __init__(self) -> None:
         #: Whether the build imports the project.
@@ -79,21 +90,33 @@ class Misses:
         if self.is_importing:
             self._note_early(name, is_set)
         elif _host.current.tasks is None:
-            for setting in _deployed():
+            settings = _deployed()
+            if not settings and not is_set:
+                self._note_without_settings()
+            for setting in settings:
                 if name in (None, setting):
                     self._warn(f"os.environ lacks the setting {setting} in an entity: {ADVICE}")
 
+    def note_listed_secrets(self) -> None:
+        reader = _reader()
+        if reader is not None and _package(reader) not in PICKING_PACKAGES:
+            self._warn(f"{_place(reader)} reads all of os.environ, which has secrets: do not log or return it")
+
+    def _note_without_settings(self) -> None:
+        """A view or a replay does not learn the names of the settings, so any variable of the project may be one."""
+        reader = _reader()
+        if reader is not None and _frame_of_project(reader) is reader:
+            self._warn(
+                f"{_place(reader)} reads os.environ, which has no settings or secrets in an entity, a view or a "
+                "workflow: put the value into an event or a request"
+            )
+
     def _note_early(self, name: str | None, is_set: bool) -> None:
-        reader = sys._getframe()
-        sets_default = False
-        while reader.f_back is not None and reader.f_globals.get("__name__") in MAPPING_MODULES:
-            sets_default |= reader.f_code.co_name == "setdefault"
-            reader = reader.f_back
-        if sets_default or reader.f_globals.get("__name__", "").partition(".")[0] in sys.stdlib_module_names:
+        reader = _reader()
+        if reader is None or _package(reader) in sys.stdlib_module_names:
             return
         own = _frame_of_project(reader)
-        frame = own or reader
-        place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+        place = _place(own or reader)
         if name is not None:
             self._read_early.setdefault(name, place)
         # Packages look for many variables that nobody sets, so those wait until a deploy has one of them.
@@ -134,6 +157,24 @@ def _deployed() -> dict[str, str | None]:
     if _host.current.tasks is not None:
         found |= dict.fromkeys(_host.current.secret_names())
     return found
+
+
+def _reader() -> FrameType | None:
+    """The code that reads the environment. None if it only sets a default."""
+    frame = sys._getframe()
+    while frame.f_back is not None and frame.f_globals.get("__name__") in MAPPING_MODULES:
+        if frame.f_code.co_name == "setdefault":
+            return None
+        frame = frame.f_back
+    return frame
+
+
+def _package(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__", "")).partition(".")[0]
+
+
+def _place(frame: FrameType) -> str:
+    return f"{frame.f_code.co_filename}:{frame.f_lineno}"
 
 
 def _frame_of_project(frame: FrameType | None) -> FrameType | None:
