@@ -125,7 +125,6 @@ def check_package_data():
     assert pkgutil.get_data(__package__, "data/prices.csv") == (HERE / "data/prices.csv").resolve().read_bytes()
     assert [each.name for each in HERE.rglob("*.csv")] == os.listdir(HERE / "data") == ["prices.csv"]
     assert (HERE / "data/prices.csv").stat().st_size == 14
-    assert abs(datetime.now().timestamp() - (HERE / "data/prices.csv").stat().st_mtime) < 86_400
     assert "templates" in next(os.walk(HERE))[1]
     with chdir(HERE / "data"):
         assert Path("prices.csv").resolve().is_file()
@@ -305,6 +304,18 @@ def check_settings_that_the_environment_lacks_are_logged():
     with patch.object(_host.current, "tasks", None), redirect_stderr(io.StringIO()) as log:
         assert [os.getenv(name) for name in ("COLOUR", "COLOUR", "OTHER")] == [None] * 3
     assert log.getvalue() == f"warning: os.environ lacks the setting COLOUR in an entity: {_environment.ADVICE}\n"
+
+
+def check_a_file_has_the_time_of_the_build_only_in_an_action():
+    from unittest.mock import patch
+
+    from stead import _host
+
+    prices = HERE / "data/prices.csv"
+    with patch.object(_host.current, "tasks", object()):
+        assert abs(datetime.now().timestamp() - prices.stat().st_mtime) < 86_400
+    with patch.object(_host.current, "tasks", None):
+        assert prices.stat().st_mtime == 0
 
 
 def check_temporary_files():

@@ -15,6 +15,7 @@ import zlib
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn, Self
 
+from stead import _host
 from stead.build.system import (
     BYTECODE,
     CONSUMED,
@@ -32,7 +33,7 @@ Ask = Callable[[str, bytes], bytes | None]
 
 #: In place of a size.
 FOLDER = -1
-#: The time of every file. Frameworks derive ETags from it, so with a constant one browsers would miss a deploy.
+#: Frameworks derive ETags from a file's time, so with a constant one browsers would miss a deploy.
 BUILT_AT_SECONDS = int(time.time())
 
 #: By the letter in the mode of `open`.
@@ -298,8 +299,16 @@ def _stat(path: Any, **_: Any) -> os.stat_result:
     size = _size(path)
     mode = stat.S_IFDIR | 0o555 if size == FOLDER else stat.S_IFREG | 0o444
     number = zlib.crc32(os.fsencode(absolute(path)))
-    nanoseconds = dict.fromkeys(("st_atime_ns", "st_mtime_ns", "st_ctime_ns"), BUILT_AT_SECONDS * 10**9)
-    return os.stat_result((mode, number, 0, 1, 0, 0, max(size, 0), *[BUILT_AT_SECONDS] * 3), nanoseconds)
+    seconds = _file_time_seconds()
+    nanoseconds = dict.fromkeys(("st_atime_ns", "st_mtime_ns", "st_ctime_ns"), seconds * 10**9)
+    return os.stat_result((mode, number, 0, 1, 0, 0, max(size, 0), *[seconds] * 3), nanoseconds)
+
+
+def _file_time_seconds() -> int:
+    """An entity, a view or a workflow gets a constant, since its replay must be the same after another build."""
+    if isinstance(current, Build) or _host.current.tasks is not None:
+        return BUILT_AT_SECONDS
+    return 0
 
 
 def _access(path: Any, mode: int, **_: Any) -> bool:
