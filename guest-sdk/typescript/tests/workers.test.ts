@@ -50,15 +50,24 @@ test("files are imported as text or bytes, with types", () => {
     "src/a.html": "<p>é</p>\r\n",
     "src/b.txt": Uint8Array.of(0xe9),
     "src/c.sql": "SELECT 1",
-    "src/d.json": "[ 1 ]",
+    "src/d.md": "[ 1 ]",
     "src/e.bin": Uint8Array.of(0, 255),
     "src/index.ts": `import a from "./a.html"; import b from "./b.txt"; import c from "./c.sql";
-      import d from "./d.json?raw"; import e from "./e.bin";
+      import d from "./d.md?raw"; import e from "./e.bin";
       const texts: string[] = [a, b, c, d];
       console.log(JSON.stringify([...texts, e instanceof ArrayBuffer, ...new Uint8Array(e)])); ${APP}`,
   });
   expect(printed[0]).toContain("src/b.txt is not UTF-8");
   expect(JSON.parse(printed[1]!)).toEqual(["<p>é</p>\r\n", "\ufffd", "SELECT 1", "[ 1 ]", true, 0, 255]);
+});
+
+test("JSON is parsed despite ?raw, with a warning that names the way to its text", () => {
+  const printed = printedBy({
+    "src/a.json": "[ 1 ]",
+    "src/index.js": `import parsed from "./a.json?raw"; import text from "./a.json" with { type: "text" };
+      console.log(JSON.stringify([parsed, text])); ${APP}`,
+  });
+  expect(printed).toEqual([expect.stringContaining("gives the parsed JSON"), '[[1],"[ 1 ]"]']);
 });
 
 test("an import that cannot work says why", () => {
@@ -110,6 +119,7 @@ test("a stand-in gets a warning however it is imported", () => {
       "cloudflare:workers.RpcTarget",
       'import { RpcTarget } from "cloudflare:workers"; export default () => new RpcTarget()',
     ],
+    ["caches", "export default () => caches.default"],
     ["node:fs", 'export { readFile as default } from "node:fs"'],
     ["node:net", 'export default () => import("node:net")'],
   ];
@@ -122,6 +132,18 @@ test("a stand-in gets a warning however it is imported", () => {
   });
   const warnings = codes.map((_, at) => printed.filter((line) => new RegExp(`\\bp${at}\\b`).test(line)).join());
   expect(warnings).toEqual([...uses.map(([missing]) => expect.stringContaining(missing)), ""]);
+});
+
+test("a top-level await behind `export *` is waited for, or gets a warning", () => {
+  const printed = printedBy({
+    "node_modules/both/package.json": '{ "sideEffects": false }',
+    "node_modules/both/index.js": 'export * from "./list.js";',
+    "node_modules/both/list.js": "export const list = await [1];",
+    "src/later.js": 'export * from "both/list.js";',
+    "src/index.js": `import { list } from "both"; console.log(list.length);
+      globalThis.later = () => import("./later.js"); ${APP}`,
+  });
+  expect(printed).toEqual([expect.stringMatching(/src.later.js does not wait/), "1"]);
 });
 
 test("a module is started that is imported both through `export *` and with `import()`", () => {

@@ -185,6 +185,12 @@ export function readingsOf(tree: AnyNode): Map<string, AnyNode[]>[] {
   return readings.of(tree, readingsIn);
 }
 
+/** Whether some code reads a property of this variable. */
+export function isDereferenced(tree: AnyNode, name: string): boolean {
+  const isRead = (node: AnyNode): boolean => node.type === "MemberExpression" && keyOf(node.object, false) === name;
+  return readingsOf(tree).some((piece) => piece.has(name) && [...piece.values()].flat().some(isRead));
+}
+
 function readingsIn(nodes: readonly AnyNode[]): Map<string, AnyNode[]> {
   const found = new Map<string, AnyNode[]>();
   const labels = new Set<AnyNode>();

@@ -14,7 +14,7 @@ import { dataAdvice, dataFiles } from "./data-files.js";
 import { Failure, ToolLost } from "./failure.js";
 import { ended } from "./go-tools.js";
 import { honoAdapter } from "./hono-adapter.js";
-import { wrapperCalls } from "./lazy-modules.js";
+import { unawaitedWarnings, wrapperCalls } from "./lazy-modules.js";
 import { passwords } from "./passwords.js";
 import { isNeeded, missingGlobals, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
 import type { Project } from "./project.js";
@@ -86,7 +86,8 @@ export class Bundler {
         const insertions = [...withoutLookahead(code), ...classNames(tree, sources), ...wrapperCalls(tree, sources)];
         insertions.sort((one, other) => one.offset - other.offset);
         if (this.importsWasm) found.globals.delete("WebAssembly");
-        const all = [...said, ...environmentWarnings(tree, sources), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
+        const all = [...said, ...environmentWarnings(tree, sources), ...warnings(parts, found, tree), ...absenceWarnings(tree, sources)];
+        all.push(...unawaitedWarnings(tree, sources));
         if (hasApp) all.push(...(await exportWarnings(project, tree, sources)));
         return { code: withInsertions(code, insertions), tree, sources, insertions, positions: sources.positions(insertions), warnings: all, wasm: readWasmFiles(project, wasm, code) };
       }

@@ -15,6 +15,11 @@ export function dataFiles({ dir }: Project): Plugin {
     setup(build) {
       build.onResolve({ filter: /\?raw$/ }, async ({ path, kind, resolveDir }) => {
         const found = await build.resolve(path.slice(0, -RAW.length), { kind, resolveDir });
+        // Such an import has been parsed since before `?raw` had a meaning, and a project keeps its results.
+        if (found.path.endsWith(".json")) {
+          const text = `${path} gives the parsed JSON; remove ${RAW}, and for the text add \`with { type: "text" }\``;
+          return { path: found.path, suffix: RAW, warnings: [{ text }] };
+        }
         // Without a result, esbuild says which import has no file.
         return found.namespace === "file" ? { path: relative(dir, found.path), namespace: NAMESPACE } : undefined;
       });

@@ -11,7 +11,10 @@ import { statementsOf } from "./syntax.js";
 
 interface Wrapper {
   name: string;
+  owner: string;
   end: number;
+  awaits: boolean;
+  statements: AnyNode[];
 }
 
 /** A call of each wrapper before the first unwrapped code that uses its module. A second call does nothing. */
@@ -31,14 +34,31 @@ export function wrapperCalls(tree: AnyNode, sources: Sources): Insertion[] {
       firstUses.set(wrapper, Math.min(use.start, firstUses.get(wrapper) ?? Infinity));
     }
   }
-  return Array.from(firstUses, ([{ name }, use]) => ({
+  return Array.from(firstUses, ([{ name, awaits }, use]) => ({
     offset: statements.find(({ end }) => end > use)!.start,
-    text: `${name}();`,
+    text: awaits ? `await ${name}();` : `${name}();`,
   }));
+}
+
+/** In a wrapped module, `export *` starts the other module without waiting for it. To wait could hang a cycle of imports. */
+export function unawaitedWarnings(tree: AnyNode, sources: Sources): string[] {
+  const awaiting = wrappersIn(statementsOf(tree), sources).wrappers.filter(({ awaits }) => awaits);
+  const isUnawaited = (node: AnyNode): boolean => {
+    if (node.type === "ExpressionStatement") return isUnawaited(node.expression);
+    if (node.type === "SequenceExpression") return node.expressions.some(isUnawaited);
+    return node.type === "CallExpression" && awaiting.some(({ name }) => name === keyOf(node.callee, false));
+  };
+  const owners = new Set(awaiting.filter(({ statements }) => statements.some(isUnawaited)).map(({ owner }) => owner));
+  return Array.from(
+    owners,
+    (owner) =>
+      `behind import(), \`export *\` in ${owner} does not wait for a top-level await, so exports may be undefined at first; import from the module that awaits`,
+  );
 }
 
 /** Each is like `var a, b, init_x = __esm({ "x.js"() { .. } })`, and the module's functions stand before it. */
 function wrappersIn(statements: readonly AnyNode[], sources: Sources) {
+  const wrappers: Wrapper[] = [];
   const wrappedFiles = new Set<string | undefined>();
   const byFile = new Map<string | undefined, Wrapper>();
   const byVariable = new Map<string, Wrapper>();
@@ -62,13 +82,20 @@ function wrappersIn(statements: readonly AnyNode[], sources: Sources) {
     wrappedFiles.add(file);
     isBeforeMapped = file !== keyOf(body.key, false);
     const owner = sources.ownerOf(body);
-    const awaits = body.value.type === "FunctionExpression" && body.value.async;
-    if (kind !== "__esm" || awaits || owner === undefined || owner === PLATFORM_OWNER) continue;
-    const wrapper = { name: keyOf(id, false)!, end: statement.end };
+    if (body.value.type !== "FunctionExpression") continue;
+    if (kind !== "__esm" || owner === undefined || owner === PLATFORM_OWNER) continue;
+    const wrapper = {
+      name: keyOf(id, false)!,
+      owner,
+      end: statement.end,
+      awaits: body.value.async,
+      statements: body.value.body.body,
+    };
+    wrappers.push(wrapper);
     byFile.set(file, wrapper);
     for (const variable of statement.declarations.filter(({ init }) => !init)) {
       for (const name of namesIn(variable.id)) byVariable.set(name, wrapper);
     }
   }
-  return { wrappedFiles, byVariable };
+  return { wrappers, wrappedFiles, byVariable };
 }

@@ -4,8 +4,10 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { runInNewContext } from "node:vm";
+import type { AnyNode } from "acorn";
 import type { Plugin } from "esbuild";
 import type { Provided } from "../platform/provided.js";
+import { isDereferenced } from "./absent.js";
 import type { References } from "./references.js";
 
 const PLATFORM = fileURLToPath(new URL("../platform", import.meta.url));
@@ -68,9 +70,10 @@ export function missingGlobals(all: readonly Provided[], found: References): [na
   return [...found.globals].filter(([name]) => wanted.has(name) && !present.has(name));
 }
 
-export function warnings(all: readonly Provided[], found: References): string[] {
+export function warnings(all: readonly Provided[], found: References, tree: AnyNode): string[] {
+  const isUsed = (name: string): boolean => found.constructions.has(`${name}()`) || isDereferenced(tree, name);
   // Packages name these to find out whether they run at Cloudflare.
-  const isProbe = (name: string, owner: string): boolean => OF_CLOUDFLARE.includes(name) && owner.startsWith("the package ") && !found.constructions.has(`${name}()`);
+  const isProbe = (name: string, owner: string): boolean => OF_CLOUDFLARE.includes(name) && owner.startsWith("the package ") && !isUsed(name);
   return missingGlobals(all, found)
     .filter(([name, owner]) => !isProbe(name, owner))
     .map(([name, owner]) => `${owner} refers to ${name}, which a function ${name === "WebAssembly" ? ONLY_WITH_FILES : "does not have: using it throws a ReferenceError"}`)

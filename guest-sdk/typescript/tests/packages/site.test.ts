@@ -132,6 +132,8 @@ test("a fetched length stays only with the fetched body", async () => {
 
 test("the app's /openapi.json wins if it has one", async () => {
   expect(await (await host.fetch("/openapi.json")).json()).toEqual({ info: "own" });
+  const ofOlderClient = await fetch(`${host.url}/openapi.json`, { cache: "no-cache" });
+  expect(await ofOlderClient.json()).toHaveProperty("paths");
   for (const query of ["host", "fail=1"]) expect(await (await host.fetch(`/openapi.json?${query}`)).json()).toHaveProperty("paths");
 });
 

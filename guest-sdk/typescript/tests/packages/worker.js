@@ -19,7 +19,7 @@ app.get("/shown", (c) => {
   c.executionCtx.passThroughOnException();
   console.log(c.env, imported, { ...c.env }, new Error(c.env.KEY));
   waitUntil(new Promise((resolve) => setTimeout(resolve, 5)).then(() => console.log("after", getContext().req.path)));
-  return c.json([c.env, imported]);
+  return c.json([c.env, imported, { ...c.env, added: "kept" }]);
 });
 
 let firstSnapshot;
@@ -43,6 +43,8 @@ const failing = (body) => body.pipeThrough(new TransformStream({ flush: (out) =>
 const WAYS = {
   body: (url, { body }) => fetch(url, { method: "PUT", body }),
   request: (url, request) => fetch(new Request(url, request)),
+  half: (url, { body }) => fetch(url, { method: "PUT", body, duplex: "half" }),
+  full: (url, request) => fetch(new Request(url, request), { duplex: "full" }),
   changed: async (url, request) => fetch(url, { method: "PUT", headers: request.headers, body: `${await request.text()}!` }),
   doubled: (url, { headers, body }) => fetch(url, { method: "PUT", headers, body: doubled(body) }),
   failing: (url, { headers, body }) => fetch(url, { method: "PUT", headers, body: failing(body) }),

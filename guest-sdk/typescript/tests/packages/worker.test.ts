@@ -33,7 +33,7 @@ export default [
   const dir = mkdtempSync(join(tmpdir(), "stead-worker-"));
   const module = join(dir, "worker.wasm");
   writeFileSync(module, component);
-  const grants = { allow: [origin], secrets: { KEY }, settings: { STORE: origin, GREETING: "hello" } };
+  const grants = { allow: [origin], secrets: { KEY }, settings: { STORE: origin, GREETING: "hello", timeout: "5" } };
   host = await startHost({ module, ...grants }).finally(() => rmSync(dir, { recursive: true }));
   return async () => {
     await host.close();
@@ -68,10 +68,16 @@ test("settings and secrets are properties of every kind of env, and another name
   await expect.poll(async () => (await host.log()).match(/env\.\w+ is undefined/g)).toEqual(["env.OTHER is undefined"]);
 });
 
+test("a setting that a member of the context hides gets a warning", async () => {
+  await json("/env/timeout");
+  await expect.poll(() => host.log(), { timeout: 30_000 }).toContain('use env.setting("timeout")');
+});
+
 test("neither the log nor JSON shows the secrets of env", async () => {
   const shown = JSON.stringify(await json("/shown"));
   await expect.poll(() => host.log(), { timeout: 30_000 }).toContain("after /shown");
   expect(shown).toContain("hello");
+  expect(shown).toContain("kept");
   expect(await host.log()).toContain("[secret KEY]");
   expect(shown + (await host.log())).not.toContain("long");
 });
@@ -121,8 +127,19 @@ test("a copied content-length gives way to the true one", async () => {
   expect([length, bytes.length]).toEqual([undefined, 2e7]);
 });
 
+test("a slow stream with half duplex gets its length", async () => {
+  const { client, response, arrival } = put("/pass/half");
+  client.write("one");
+  await expect.poll(() => host.log(), { timeout: 15_000 }).toContain("fetch holds back");
+  client.end("two");
+  const [incoming, outgoing] = await arrival;
+  expect([incoming.headers["content-length"], await text(incoming)]).toEqual(["6", "onetwo"]);
+  outgoing.end();
+  await text(await response);
+});
+
 test("both bodies flow at once", async () => {
-  const { client, response, arrival } = put("/pass/request");
+  const { client, response, arrival } = put("/pass/full");
   client.write("one");
   const [incoming, outgoing] = await arrival;
   incoming.pipe(outgoing);

@@ -18,19 +18,16 @@ function contextFor(what: string): ActionContext {
 
 const running = (): ActionContext => contextFor("env");
 
-export const env: object = new Proxy(
-  hideSecrets({}, running, () => ({})),
-  {
-    get(base, key) {
-      return key in base || !isName(key) ? Reflect.get(base, key) : readBinding(contextFor(`env.${key}`), key);
-    },
-    has: (base, key) => key in base || describeBinding(running(), key) !== undefined,
-    ownKeys: (base) => [...new Set([...Object.keys(base), ...bindingNames(running())])],
-    getOwnPropertyDescriptor: (base, key) =>
-      Reflect.getOwnPropertyDescriptor(base, key) ?? describeBinding(running(), key),
-    set: (base, key, value) => Reflect.set(base, key, value),
+export const env: object = new Proxy(hideSecrets({}, running), {
+  get(base, key) {
+    return key in base || !isName(key) ? Reflect.get(base, key) : readBinding(contextFor(`env.${key}`), key);
   },
-);
+  has: (base, key) => key in base || describeBinding(running(), key) !== undefined,
+  ownKeys: (base) => [...new Set([...Object.keys(base), ...bindingNames(running())])],
+  getOwnPropertyDescriptor: (base, key) =>
+    Reflect.getOwnPropertyDescriptor(base, key) ?? describeBinding(running(), key),
+  set: (base, key, value) => Reflect.set(base, key, value),
+});
 
 export function waitUntil(promise: Promise<unknown>): void {
   const context = contextFor("waitUntil");

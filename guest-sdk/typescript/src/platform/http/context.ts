@@ -84,4 +84,4 @@ Object.defineProperty(HttpContext.prototype, "props", {
   },
 });
 
-hideSecrets(HttpContext.prototype, (context) => context, ({ clientAddress }) => ({ clientAddress }));
+hideSecrets(HttpContext.prototype, (context) => context);

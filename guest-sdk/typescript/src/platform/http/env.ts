@@ -5,7 +5,7 @@
 import { SETTING } from "../../call.js";
 import type { ActionContext } from "../../context.js";
 import { maskSecret } from "../../guest/masks.js";
-import { host } from "../../host.js";
+import { hasHost, host } from "../../host.js";
 import { CLONE, INSPECT } from "../web/idl.js";
 
 type Key = string | symbol;
@@ -17,6 +17,7 @@ const NAME_SHOWN_MAX = 128;
 /** The secrets in `needs`. They must not read as undefined even if a deploy was forced without them. */
 const declared = new Set<string>();
 const reported = new Set<string>();
+const checkedMembers = new Set<string>();
 
 export function declareSecrets(names: readonly string[]): void {
   for (const name of names) declared.add(name);
@@ -67,6 +68,15 @@ function reportUnknown(name: string): void {
   );
 }
 
+/** Only the first read of each member pays for the check. */
+function reportShadowed(context: ActionContext, key: Key): void {
+  if (!isName(key) || checkedMembers.has(key) || Object.hasOwn(context, key) || !hasHost()) return;
+  checkedMembers.add(key);
+  if (isOfSdk(key) || !bindingNames(context).includes(key)) return;
+  const kind = secretNames().includes(key) ? "secret" : "setting";
+  console.warn(`env.${key} is a member of the context, and not the ${kind} of that name; use env.${kind}("${key}")`);
+}
+
 /** An accessor, so that listing the names reads no secret. */
 export function describeBinding(context: ActionContext, key: Key): PropertyDescriptor | undefined {
   if (!isName(key) || !bindingNames(context).includes(key)) return undefined;
@@ -80,15 +90,15 @@ export function describeBinding(context: ActionContext, key: Key): PropertyDescr
   };
 }
 
+/** `this` is an `env`, or a copy such as `{ ...env }`. */
+function toJSON(this: Record<string, unknown>): object {
+  const hidden = ["toJSON", ...secretNames()];
+  const shown = Object.keys(this).filter((name) => !hidden.includes(name) && !isOfSdk(name));
+  return Object.fromEntries(shown.map((name) => [name, this[name]]));
+}
+
 /** Makes the console and JSON show an `env` without its secrets. */
-export function hideSecrets<E extends object>(
-  env: E,
-  contextOf: (env: E) => ActionContext,
-  own: (env: E) => object,
-): E {
-  function toJSON(this: E): object {
-    return { ...Object.fromEntries(settingsOf(contextOf(this))), ...own(this) };
-  }
+export function hideSecrets<E extends object>(env: E, contextOf: (env: E) => ActionContext): E {
   function inspect(this: E): string {
     return `env { ${bindingNames(contextOf(this)).join(", ")} }`;
   }
@@ -99,8 +109,9 @@ export function hideSecrets<E extends object>(
 /** A member of the context wins over a binding of its name. */
 export const WITH_BINDINGS: ProxyHandler<ActionContext> = {
   get(context, key) {
-    if (key in context) return context[key as keyof ActionContext];
-    return isName(key) ? readBinding(context, key) : undefined;
+    if (!(key in context)) return isName(key) ? readBinding(context, key) : undefined;
+    reportShadowed(context, key);
+    return context[key as keyof ActionContext];
   },
   set(context, key, value, receiver) {
     // A framework may make objects that inherit from `env`.
@@ -110,9 +121,12 @@ export const WITH_BINDINGS: ProxyHandler<ActionContext> = {
   has: (context, key) => key in context || describeBinding(context, key) !== undefined,
   ownKeys(context) {
     const own = Reflect.ownKeys(context).filter((key) => !isOfSdk(key));
+    // A copy needs the secrets, or its guards would open. So it also gets what keeps them out of JSON.
+    if (secretNames().length > 0 && !own.includes("toJSON")) own.push("toJSON");
     return [...own, ...bindingNames(context).filter((name) => !(name in context))];
   },
   getOwnPropertyDescriptor(context, key) {
+    if (key === "toJSON") return { value: toJSON, writable: true, enumerable: true, configurable: true };
     return key in context ? Reflect.getOwnPropertyDescriptor(context, key) : describeBinding(context, key);
   },
 };

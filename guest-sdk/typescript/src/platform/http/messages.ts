@@ -6,7 +6,7 @@ import { Content } from "../web/body.js";
 import { listOf, noFields, put } from "../web/fields.js";
 import { Headers } from "../web/headers.js";
 import { INTERNAL } from "../web/idl.js";
-import { noteReceivedLength } from "../web/received-lengths.js";
+import { noteReceivedLength } from "../web/lengths.js";
 import { DEFAULTS, Request } from "../web/request.js";
 import { type Response, stateOf } from "../web/response.js";
 import type { Body, Parts } from "./messages-in-node.js";

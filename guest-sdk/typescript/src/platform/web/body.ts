@@ -4,12 +4,11 @@ import { utf8 } from "#codec";
 import { engine } from "../../guest/engine.js";
 import { Blob, contentsOf } from "./blob.js";
 import { DECODED } from "./decoded.js";
-import { noteBranches, noteLength } from "./lengths.js";
+import { noteLength, withLengthOf } from "./lengths.js";
 import type { Fields } from "./fields.js";
 import { FormData, formWith } from "./form-data.js";
 import type { Headers } from "./headers.js";
 import { bytesOf, chunkOf, expose, isBufferSource, isObject, joined } from "./idl.js";
-import { withLengthOf } from "./received-lengths.js";
 import { contentType, mimeText, trimmed } from "./mime.js";
 import { fromMultipart, toMultipart } from "./multipart.js";
 import { URLSearchParams } from "./search-params.js";
@@ -66,7 +65,6 @@ export class Content {
     if (!this.made) return new Content(this.bytes!);
     const [kept, given] = this.made.tee();
     if (DECODED.has(this.made)) DECODED.add(kept).add(given);
-    noteBranches(this.made, kept, given);
     this.made = withLengthOf(this.made, kept);
     return new Content(this.bytes ?? withLengthOf(kept, given));
   }

@@ -4,7 +4,7 @@ import type { Entry } from "../../contract.js";
 import { type OpenRequest, openRequest } from "../../requests.js";
 import { readDataUrl } from "./data-url.js";
 import { DECODED } from "./decoded.js";
-import { noteReceivedLength, parseLength } from "./received-lengths.js";
+import { noteReceivedLength, parseLength } from "./lengths.js";
 import { headersOf, referrerFor } from "./request-headers.js";
 import { NULL_BODY, PHRASES, REDIRECTS } from "./statuses.js";
 import { isWhole, prepareBody, Upload } from "./upload.js";
@@ -24,6 +24,8 @@ export interface Fetched {
 }
 
 export interface Outgoing {
+  /** Whether a slow stream of unknown length is sent in chunks. */
+  isFullDuplex: boolean;
   readonly request: Request;
   /** Only bytes can be sent again after a redirect. */
   readonly body: ReadableStream<Uint8Array> | Uint8Array | null;
@@ -50,14 +52,14 @@ export async function exchange(outgoing: Outgoing): Promise<Fetched> {
   }
 }
 
-async function followed({ request, body: given, signal }: Outgoing, url: URL): Promise<Fetched> {
+async function followed({ request, body: given, isFullDuplex, signal }: Outgoing, url: URL): Promise<Fetched> {
   const headers = headersOf(request);
   let { method } = request;
   let body = given;
   const declared = parseLength(headers.get("content-length"));
   for (let hops = 0; ; hops++) {
     if (!/^https?:$/.test(url.protocol)) throw new Error(`fetch cannot request a URL with the scheme ${url.protocol}`);
-    const sent = !body || isWhole(body) ? (body ?? new Uint8Array()) : await prepareBody(body, declared, signal);
+    const sent = !body || isWhole(body) ? (body ?? new Uint8Array()) : await prepareBody(body, declared, isFullDuplex, signal);
     const upload = sent instanceof Upload ? sent : undefined;
     // A length that was copied from another body gives way to the true one.
     if (sent.length !== declared) headers.delete("content-length");

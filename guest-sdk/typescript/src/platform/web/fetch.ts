@@ -20,8 +20,8 @@ export function fetch(input: unknown, init: RequestInit | undefined = undefined)
 
 async function fetched(input: unknown, init: RequestInit | undefined): Promise<Response> {
   const request = new Request(input, init);
-  const { content, followed: signal } = stateOf(request);
-  const { body, headers, ...head } = await exchange({ request, signal, body: content && (content.bytes ?? content.stream) } as never);
+  const { content, duplex, followed: signal } = stateOf(request);
+  const { body, headers, ...head } = await exchange({ request, signal, isFullDuplex: duplex === "full", body: content && (content.bytes ?? content.stream) } as never);
   noteLength(headers.get("content-length"), body);
   return responseWith({ ...head, type: "basic", headers: freeze(headers as unknown as Headers), content: body && new Content(body as Uint8Array) });
 }

@@ -4,7 +4,7 @@ import { copyOf, fieldsFrom, Headers } from "./headers.js";
 import { dictionary, expose, INSPECT, INTERNAL, isObject, oneOf, required } from "./idl.js";
 import { TOKEN } from "./mime.js";
 
-/** The options with a fixed choice of values. The first is the default. Only `redirect` matters outside a browser. */
+/** The options with a fixed choice of values. The first is the default. Only `redirect` and `duplex` matter outside a browser. */
 const CHOICES = {
   mode: ["cors", "same-origin", "no-cors", "navigate"],
   credentials: ["same-origin", "omit", "include"],
@@ -84,6 +84,7 @@ function stateFrom(input: unknown, init: Partial<RequestInit & Record<Choice, un
   if (init.body === null && (takesNoBody || state.content?.isUsed)) state.content = null;
   if ((body !== null || state.content) && takesNoBody) throw new TypeError("Request with GET/HEAD method cannot have body.");
   state.content = body === null ? (state.content?.move() ?? null) : extract(body, fields);
+  if (body !== null && !state.content!.bytes && init.duplex === undefined) state.duplex = "full";
   return state;
 }
 

@@ -1,12 +1,13 @@
 // The body of a request that `fetch` sends piece by piece.
 //
 // Many servers refuse a body without a length, and a `content-length` that the code gives may have been copied from another
-// body. So a stream of unknown length is first gathered for a moment: if it ends meanwhile, its length is known.
+// body. So a stream of unknown length is first gathered: if it ends meanwhile, its length is known. With full duplex, that
+// lasts only a moment. Programs for 0.2.0, which had only half duplex, rely on the length however slow their streams are.
 
 import { loop } from "../../loop.js";
 import type { OpenRequest } from "../../requests.js";
 import { chunkOf, joined } from "./idl.js";
-import { lengthOf } from "./received-lengths.js";
+import { lengthOf } from "./lengths.js";
 
 type Stream = ReadableStream<Uint8Array>;
 
@@ -14,6 +15,8 @@ const WHOLE_BYTES_MAX = 16 * 1024 * 1024;
 const PIECE_BYTES = 256 * 1024;
 const GATHER_MS_MAX = 1000;
 const GATHER_PAUSE_MS_MAX = 200;
+
+let hasReportedWait = false;
 
 /** Whether the host takes the body in one piece. */
 export function isWhole(body: Stream | Uint8Array): body is Uint8Array {
@@ -24,6 +27,7 @@ export function isWhole(body: Stream | Uint8Array): body is Uint8Array {
 export async function prepareBody(
   body: Stream | Uint8Array,
   declared: number | undefined,
+  isFullDuplex: boolean,
   signal: AbortSignal | null,
 ): Promise<Upload | Uint8Array> {
   const upload = new Upload(body);
@@ -31,7 +35,7 @@ export async function prepareBody(
   const abort = (): void => upload.cancel(signal?.reason);
   signal?.addEventListener("abort", abort);
   try {
-    return await upload.gather(declared);
+    return await upload.gather(declared, isFullDuplex);
   } catch (error) {
     upload.cancel(error);
     throw error;
@@ -63,13 +67,18 @@ export class Upload {
   }
 
   /** Returns the bytes of a body that turns out to be small. */
-  async gather(declared: number | undefined): Promise<Upload | Uint8Array> {
+  async gather(declared: number | undefined, isFullDuplex: boolean): Promise<Upload | Uint8Array> {
     const canCheck = declared !== undefined && declared <= WHOLE_BYTES_MAX;
     const until = loop("fetch").now() + GATHER_MS_MAX;
     while (!this.hasEnded && !this.lateRead && this.bytesRead <= WHOLE_BYTES_MAX) {
       const read = this.read();
-      if (canCheck) await read;
-      else if (!(await isInTime(read, until))) this.lateRead = read;
+      const isLate = !canCheck && !(await isInTime(read, until));
+      if (isLate && (isFullDuplex || declared !== undefined)) {
+        this.lateRead = read;
+      } else {
+        if (isLate) reportWait();
+        await read;
+      }
     }
     if (this.hasEnded) this.length = this.bytesRead;
     else if (declared !== undefined && declared >= this.bytesRead) this.length = declared;
@@ -120,6 +129,14 @@ export class Upload {
     const taken = this.chunks.splice(0, count);
     return count === 1 ? first : joined(taken);
   }
+}
+
+function reportWait(): void {
+  if (hasReportedWait) return;
+  hasReportedWait = true;
+  console.warn(
+    'fetch holds back up to 16 MiB of a slow stream to learn its length; if the server takes chunks, pass duplex: "full"',
+  );
 }
 
 /** The loop would take `setTimeout` and `Promise.race` for a timeout of the code, and give up its other tasks. */
