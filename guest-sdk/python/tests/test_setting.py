@@ -4,6 +4,7 @@ from typing import Any
 from urllib.request import getproxies_environment
 
 from stead import Action, ActionContext, Code, Message, _ambient, _environment, _host
+from stead.build.system import temporary
 from stead.message import field
 from stead.service import Service, rpc
 from stead.testing import scenario
@@ -59,6 +60,23 @@ def test_a_printed_environment_hides_secrets_and_a_copy_is_logged(capsys) -> Non
 
     call(acting(handler).with_secret("SHOP_KEY", "private")).then_nothing()
     assert "reads all of os.environ, which has secrets" in capsys.readouterr().err
+
+
+def test_a_listing_leaves_out_a_secret_without_a_value(monkeypatch, capsys) -> None:
+    host = SimpleNamespace(tasks=[], secret_names=lambda: ["UNSET"], secret=_host.NoHost().secret)
+    monkeypatch.setattr(_host, "current", host)
+    monkeypatch.setattr(_ambient, "metadata", ())
+    assert dict(_environment.Variables({b"OWN": b"1"})) == {b"OWN": b"1"}
+    assert "leaves out the secret UNSET" in capsys.readouterr().err
+
+
+def test_a_temporary_file_outside_an_action_is_logged_once(monkeypatch, capsys) -> None:
+    monkeypatch.setattr(temporary, "_has_warned", False)
+    for tasks, warnings in (([], 0), (None, 1), (None, 0)):
+        monkeypatch.setattr(_host, "current", SimpleNamespace(tasks=tasks))
+        temporary.create("/tmp/seen", temporary.Node(is_folder=False))
+        temporary.remove("/tmp/seen", is_folder=False)
+        assert capsys.readouterr().err.count("the events of a replay share") == warnings
 
 
 def test_a_view_that_misses_a_variable_is_logged_once(monkeypatch, capsys) -> None:

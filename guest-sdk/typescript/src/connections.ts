@@ -62,6 +62,14 @@ export class Connections<O extends object, A extends object = never> {
 
   /** Sends a message to all. That is much cheaper than a `send` to each. */
   broadcast(message: Init<O>, options: { readonly except?: string | readonly string[] } = {}): void {
+    // Without type checks, the message would silently reach those whom it should leave out.
+    if (
+      typeof options !== "object" ||
+      Symbol.iterator in options ||
+      Object.keys(options).some((key) => key !== "except")
+    ) {
+      throw new TypeError("to leave out connections, call broadcast(message, { except: id })");
+    }
     const { except = [] } = options;
     const ids = typeof except === "string" ? [except] : except;
     this.host.broadcast(this.method.method, this.method.response.encode(message), ids);

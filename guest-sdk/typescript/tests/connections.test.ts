@@ -1,6 +1,7 @@
 // Connections in the SDK and its test kit, beyond the tests of the chat example.
 
 import { expect, test } from "vitest";
+import { Connections } from "../src/connections.js";
 import { Code, Rejection, value } from "../src/index.js";
 import { message } from "../src/protobuf/codec.js";
 import { service } from "../src/protobuf/service.js";
@@ -129,4 +130,8 @@ test("a connection needs its three handlers", () => {
   expect(declare(Rooms)).toThrow(/no method joinOpened.*is joinOpend misspelt/);
   const Twins = service("test.Twins", { join: keyed("Join", "both"), joinClosed: keyed("JoinClosed") });
   expect(declare(Twins)).toThrow("needs the name joinClosed");
+});
+
+test.each([["a"], [["a"]], [new Set(["a"])], [{ exclude: "a" }]])("broadcast refuses %o as its options", (options) => {
+  expect(() => new Connections({}, Rooms.join).broadcast({}, options)).toThrow("{ except: id }");
 });

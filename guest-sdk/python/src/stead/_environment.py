@@ -59,7 +59,7 @@ class Variables(MutableMapping[Any, Any]):
         misses.note(None, is_set=False)
         if None in self._given().values():
             misses.note_listed_secrets()
-        return iter(self._keys())
+        return iter(self._listed())
 
     def items(self) -> ItemsView[Any, Any]:
         """Only `repr(os.environ)` calls it, whose text is likely to reach a log or a response."""
@@ -69,7 +69,19 @@ class Variables(MutableMapping[Any, Any]):
         return shown.items()
 
     def __len__(self) -> int:
-        return len(self._keys())
+        return len(self._listed())
+
+    def _listed(self) -> dict[Any, None]:
+        """Leaves out a secret without a value, which would fail every copy of the environment."""
+        keys = self._keys()
+        for name, value in self._given().items():
+            if value is None:
+                try:
+                    _host.current.secret(name)
+                except ValueError as fault:
+                    del keys[os.environ.encodekey(name)]
+                    misses.note_unlisted(name, fault)
+        return keys
 
     def _keys(self) -> dict[Any, None]:
         return dict.fromkeys([*self._own, *map(os.environ.encodekey, self._given())])
@@ -101,6 +113,9 @@ class Misses:
         reader = _reader()
         if reader is not None and _package(reader) not in PICKING_PACKAGES:
             self._warn(f"{_place(reader)} reads all of os.environ, which has secrets: do not log or return it")
+
+    def note_unlisted(self, name: str, fault: ValueError) -> None:
+        self._warn(f"a listing of os.environ leaves out the secret {name}: {fault}")
 
     def _note_without_settings(self) -> None:
         """A view or a replay does not learn the names of the settings, so any variable of the project may be one."""

@@ -24,6 +24,9 @@ export function dataFiles({ dir }: Project): Plugin {
         return found.namespace === "file" ? { path: relative(dir, found.path), namespace: NAMESPACE } : undefined;
       });
       build.onLoad({ filter: /./, namespace: NAMESPACE }, ({ path }) => asText(dir, join(dir, path)));
+      build.onLoad({ filter: /./, namespace: "file" }, ({ path, with: attributes }) => {
+        return attributes["type"] === "text" ? asText(dir, path) : undefined;
+      });
       build.onLoad({ filter: /\.(html|txt|sql|bin)$/, namespace: "file" }, ({ path, with: attributes }) => {
         if ("type" in attributes) return undefined;
         return path.endsWith(".bin") ? asBuffer(path) : asText(dir, path);
@@ -42,7 +45,9 @@ export function dataAdvice(error: string): string | undefined {
 async function asText(dir: string, file: string): Promise<OnLoadResult> {
   const contents = await readFile(file);
   const text = `${relative(dir, file)} is not UTF-8, so some of its characters are lost; save it as UTF-8`;
-  return { contents, loader: "text", warnings: isUtf8(contents) ? [] : [{ text }] };
+  // UTF-16 without a byte order mark can be valid UTF-8, with zeros between the letters.
+  const isReadable = isUtf8(contents) && !contents.includes(0);
+  return { contents, loader: "text", warnings: isReadable ? [] : [{ text }] };
 }
 
 async function asBuffer(file: string): Promise<OnLoadResult> {

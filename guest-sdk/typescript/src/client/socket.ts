@@ -52,7 +52,14 @@ export function whyRefused({ url, heartbeatMs }: Settings, connection: Connectio
     // Without TLS, the host tells the origin of a GET by its referrer.
     const init: RequestInit = { signal, headers, credentials: "include", cache: "no-store", redirect: "manual", referrerPolicy: "origin" };
     const response = await fetch(url + path, init).catch(() => undefined);
-    if (!response || response.ok) return unexplained();
+    if (!response) return unexplained();
+    if (response.ok) {
+      const responds = `${path} responds with ${response.status}`;
+      // A handler that accepts the connection responds with 200 too, but never with a page.
+      const isPage = response.headers.get("content-type")?.startsWith("text/html");
+      if (isPage) return new ConnectError(`${responds} and a page instead of a WebSocket; check the path`, Code.NotFound);
+      return new NoResponse(`${responds}, but the WebSocket did not open`);
+    }
     // A browser shows a redirect, which usually leads to a login, with the status 0.
     if (response.status < 400) return new ConnectError(`${path} redirects, which a WebSocket cannot follow`, Code.Unauthenticated);
     const text = await response.text().catch(() => "");

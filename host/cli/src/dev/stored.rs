@@ -42,6 +42,10 @@ pub async fn check(
         named_by_host.map(|(name, reason)| (name, reason.to_owned())).collect();
     let mut unsteady = Vec::new();
     for entity in entities {
+        // An entity with only timers or connections is listed, but has nothing to read.
+        if entity.seq == 0 {
+            continue;
+        }
         let mut services = module.services.iter();
         let is_its = |service: &&std::sync::Arc<Service>| {
             service.kind.folds_journals() && service.journal.as_str() == entity.journal

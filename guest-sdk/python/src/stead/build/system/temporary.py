@@ -11,14 +11,19 @@ import io
 import itertools
 import os
 import stat
+import sys
 import time
 from typing import Any, NoReturn
 
-from stead import _ambient
+from stead import _ambient, _environment, _host
 
 ROOT = "/tmp"
 ONE_CALL = "temporary files last for one call, so keep data in entities"
 NO_ROOM = "temporary files have filled the function's memory: write less, or raise memory_max_mib"
+SHARED_IN_REPLAY = (
+    "an entity, a view or a workflow writes below /tmp; the events of a replay share these files, so it may differ "
+    "from the live run: remove each file before the next event, or use io.BytesIO"
+)
 #: Files grow by blocks, since one buffer would need its size twice while it grows.
 BLOCK_BYTES = 1 << 16
 #: A zip file holds no time before 1980, and a replay may have none at all.
@@ -169,6 +174,7 @@ class RawFile(io.RawIOBase):
 _initial = {ROOT: Node(is_folder=True)}
 _nodes: dict[str, Node] = {}
 _descriptors: dict[int, Descriptor] = {}
+_has_warned = False
 
 
 def nodes() -> dict[str, Node]:
@@ -182,6 +188,16 @@ def nodes() -> dict[str, Node]:
 def _clear() -> None:
     _nodes.clear()
     _descriptors.clear()
+
+
+def _note_write() -> None:
+    """Warns once in code that may be replayed, where a call spans other events than it did in the live run."""
+    global _has_warned
+    if _has_warned or _environment.misses.is_importing or isinstance(_host.current, _host.NoHost):
+        return
+    if _host.current.tasks is None:
+        _has_warned = True
+        print(f"warning: {SHARED_IN_REPLAY}", file=sys.stderr, flush=True)
 
 
 def keep_for_all_calls() -> None:
@@ -212,6 +228,7 @@ def create(path: str, node: Node) -> None:
         fail(errno.EEXIST, path)
     if not existing(os.path.dirname(path)).is_folder:
         fail(errno.ENOTDIR, path)
+    _note_write()
     nodes()[path] = node
 
 
@@ -222,6 +239,7 @@ def remove(path: str, is_folder: bool) -> None:
         fail(errno.EBUSY, path)
     if is_folder and names(path):
         fail(errno.ENOTEMPTY, path)
+    _note_write()
     del nodes()[path]
 
 
@@ -245,6 +263,8 @@ def open_descriptor(path: str, flags: int) -> int:
     node = existing(path)
     if node.is_folder:
         fail(errno.EISDIR, path)
+    if flags & os.O_ACCMODE != os.O_RDONLY:
+        _note_write()
     if flags & os.O_TRUNC:
         node.resize(0)
     number = next(_numbers)
