@@ -28,7 +28,9 @@ async function serve(steps: Step[], options: ClientOptions = {}) {
   const received: string[] = [];
   const sockets = new WebSocketServer({ noServer: true });
   let step: Step;
-  const server = createServer((_request, response) => response.writeHead(step as number).end("refused"));
+  const server = createServer((_request, response) =>
+    response.writeHead(step as number, { "content-type": "text/html" }).end("refused"),
+  );
   server.on("upgrade", (request, stream, head) => {
     step = steps.shift()!;
     if (typeof step === "number") return stream.end(`HTTP/1.1 ${step} No\r\n\r\n`);
@@ -93,6 +95,13 @@ test("a handler gets no opening, and its refusal is final after one refresh of t
   await expect(closed).rejects.toThrow("[unauthenticated] /join responds with 401: refused");
   expect(token.mock.calls.filter(([{ refresh }]) => refresh)).toHaveLength(1);
   expect(received).toEqual([]);
+});
+
+test("a page in place of a WebSocket is final", async () => {
+  const { client, listeners } = await serve([200]);
+  await expect(client.connect(Rooms.join, "/join", listeners).closed).rejects.toThrow(
+    "/join responds with 200 and a page",
+  );
 });
 
 test("a listener that throws ends the connection, and gets no later message", async () => {
