@@ -4,7 +4,7 @@ declare module "*?script" {
   export default script;
 }
 
-// Files that a function can import as data.
+// Files that a function can import as data. Projects with Vitest have their own answer for the type of `?raw`.
 
 declare module "*.html" {
   const text: string;
@@ -17,11 +17,6 @@ declare module "*.txt" {
 }
 
 declare module "*.sql" {
-  const text: string;
-  export default text;
-}
-
-declare module "*?raw" {
   const text: string;
   export default text;
 }

@@ -19,6 +19,8 @@ from test_build import Host
 #: Evaluates the text of a request, and tells the test how that went.
 EVALUATES = COUNTER.replace("        ctx.emit(request)", "        evaluate(request.text)") + (
     """
+import contextlib
+import io
 import os
 import traceback
 from pathlib import Path
@@ -32,13 +34,16 @@ NAMED = "notes/named.txt"
 EARLY = os.getenv("COLOUR"), dict(os.environ), os.environ.setdefault("SIZE", "1")
 Path("/tmp/early").write_text("early")
 OPENED = []
+LOG = io.StringIO()
 
 def listed():
     return [sorted(Path(folder).glob("*.txt")) for folder in ("notes", "tables", "drafts", ".")]
 
 def evaluate(text):
     try:
-        said = repr(eval(text))
+        # The test's host has no streams.
+        with contextlib.redirect_stderr(LOG):
+            said = repr(eval(text))
     except Exception:
         said = traceback.format_exc()
     _host.current.call(_contract.Target("test", "said", said.encode(), []))
@@ -139,6 +144,7 @@ def test_a_call_sees_no_temporary_files_of_another(evaluate):
     assert evaluate("os.listdir('/tmp'), open('/tmp/early').read()") == "(['early'], 'early')"
     for text in ("open('/tmp/a')", "OPENED[0].read()", "OPENED[0].write(b'lost')"):
         assert "temporary files last for one call" in evaluate(text)
+    assert evaluate("LOG.getvalue().count('the events of a replay share')") == "1"
 
 
 def test_the_build_warns_of_top_level_code_that_reads_the_environment(built):

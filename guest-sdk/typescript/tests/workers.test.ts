@@ -51,6 +51,7 @@ test("files are imported as text or bytes, with types", () => {
     "src/b.txt": Uint8Array.of(0xe9),
     "src/c.sql": "SELECT 1",
     "src/d.md": "[ 1 ]",
+    "src/raw.d.ts": 'declare module "*?raw";',
     "src/e.bin": Uint8Array.of(0, 255),
     "src/index.ts": `import a from "./a.html"; import b from "./b.txt"; import c from "./c.sql";
       import d from "./d.md?raw"; import e from "./e.bin";

@@ -86,7 +86,9 @@ impl Router {
         let listen = match Listen::decode(payload) {
             Ok(listen) => listen,
             Err(error) => {
-                return PeerAnswer::Refused(Status::invalid_argument(format!("malformed: {error}")));
+                return PeerAnswer::Refused(Status::invalid_argument(format!(
+                    "malformed: {error}"
+                )));
             }
         };
         let address = Address::new(listen.journal.as_str(), listen.id.as_str());

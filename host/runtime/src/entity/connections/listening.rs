@@ -48,9 +48,10 @@ impl Entities {
                 };
             }
             None => {
-                return Err(
-                    Status::unimplemented("nodes of this version do not know this request").into()
-                );
+                return Err(Status::unimplemented(
+                    "nodes of this version do not know this request",
+                )
+                .into());
             }
         };
         hub.with_board(|board| board.leave(listener, &listen.left));
