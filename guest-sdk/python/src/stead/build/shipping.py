@@ -41,7 +41,7 @@ NOT_FOLLOWED = {
 }
 #: Most modules have them, and no use for what they import late.
 NOT_READ = {
-    *("site", "zipimport", "_sitebuiltins", "importlib._bootstrap_external"),
+    *("site", "hashlib", "zipimport", "_sitebuiltins", "importlib._bootstrap_external"),
     *("stead.build.system.hashes", "stead.build.system.tasks"),
 }
 #: The interpreter has them in C.
