@@ -62,6 +62,15 @@ test("files are imported as text or bytes, with types", () => {
   expect(JSON.parse(printed[1]!)).toEqual(["<p>é</p>\r\n", "\ufffd", "SELECT 1", "[ 1 ]", true, 0, 255]);
 });
 
+test("a project that has silenced the import of a text file still builds", () => {
+  const printed = printedBy({
+    "tsconfig.json": '{ "extends": "@stead/sdk/tsconfig.json", "include": ["src"] }',
+    "src/a.txt": "a",
+    "src/index.ts": `// @ts-expect-error\nimport a from "./a.txt" with { type: "text" }; console.log(a); ${APP}`,
+  });
+  expect(printed.join("\n")).toContain("warning TS2578");
+});
+
 test("JSON is parsed despite ?raw, with a warning that names the way to its text", () => {
   const printed = printedBy({
     "src/a.json": "[ 1 ]",

@@ -9,6 +9,9 @@ import { Failure } from "./failure.js";
 import { withoutGoTrace } from "./go-tools.js";
 import type { WarmTypes } from "./warm-types.js";
 
+/** An expected error has not occurred. Any type that a later SDK adds can cause that, and must not break a build. */
+const UNUSED_DIRECTIVE = "TS2578:";
+
 /** Throws the compiler's report. `warm` saves the start of a compiler if there is nothing to report. */
 export async function typecheck(dir: string, warm?: WarmTypes): Promise<void> {
   const settings = join(dir, "tsconfig.json");
@@ -18,7 +21,11 @@ export async function typecheck(dir: string, warm?: WarmTypes): Promise<void> {
   if (await warm?.isClean(settings)) return;
   const ended = promisify(execFile)(process.execPath, [compiler, "--noEmit", "--pretty", "false"], { cwd: dir });
   const report = await ended.then(() => "", ({ stdout, stderr, message }): string => stdout + stderr || message);
-  if (report) throw new Failure(withHints(withPlainPlaces(report)));
+  if (!report) return;
+  const plain = withPlainPlaces(report);
+  const isHarmless = plain.split("\n").every((line) => line.includes(`error ${UNUSED_DIRECTIVE}`));
+  if (!isHarmless) throw new Failure(withHints(plain));
+  process.stderr.write(`${plain.replaceAll(`error ${UNUSED_DIRECTIVE}`, `warning ${UNUSED_DIRECTIVE}`)}\n`);
 }
 
 /** The project's own `tsc`, if it is installed. */
