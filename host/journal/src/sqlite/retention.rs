@@ -104,6 +104,8 @@ impl RetentionStore for SqliteStore {
                 tasks.push(task(&row)?);
             }
         }
+        // A commit's rows can be read before the index has its events. A purge that misses its tombstone would count as done.
+        drop(self.0.writer.lock().await);
         Ok(crate::store::fair_share(tasks, limit))
     }
 
@@ -456,6 +458,28 @@ mod tests {
     use super::*;
     use crate::conformance::write;
     use crate::store::{EntityWrite, Store, TaskAgain};
+
+    #[tokio::test]
+    async fn a_task_is_not_due_before_its_commit_has_published_its_events() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = SqliteStore::open(dir.path()).await.unwrap();
+        let tasks = vec![TaskUpdate { key: TaskKey::EXPIRE, due_ms: Some(1), detail: "".into() }];
+        store.commit(&[EntityWrite { tasks, ..write("a", 0, 1) }], &[]).await.unwrap();
+
+        // This is the state of a commit between its transaction and its update of the index.
+        let committing = store.0.writer.lock().await;
+        let mut due = std::pin::pin!(store.due_tasks(&[], 1, 9));
+        let many_reads = async {
+            for _ in 0..200 {
+                assert_eq!(store.list_tasks(None, 9).await.unwrap().len(), 1);
+            }
+        };
+        tokio::select! {
+            early = &mut due => panic!("the commit has not ended, but these are due: {early:?}"),
+            () = many_reads => drop(committing),
+        }
+        assert_eq!(due.await.unwrap().len(), 1);
+    }
 
     #[tokio::test]
     async fn a_look_reads_nothing_until_a_task_is_due_or_stored() {
