@@ -1,4 +1,4 @@
-//! What the host tells an entity about one connection.
+//! The opening, messages and close of a connection, as the host names them to an entity.
 
 use prost::Message;
 

@@ -72,7 +72,7 @@ impl ConnectionSocket {
             () = &mut reading => return Err(Broken::Gone),
         };
         if matches!(ended, Err(Broken::Gone)) {
-            // What the client has sent before it left still runs.
+            // A message that the client sent before it left still runs.
             _ = tokio::time::timeout(limits::SOCKET_CLOSE_MAX, reading).await;
         }
         ended

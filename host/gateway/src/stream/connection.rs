@@ -34,7 +34,7 @@ pub type ConnectionOpener =
 /// The messages of an entity for one client. An error is the last item.
 pub type EntityMessages = BoxStream<'static, Result<EntityMessage, Status>>;
 
-/// What the services port needs to open a connection for one client.
+/// The parts with which the services port opens a connection for one client.
 pub struct EntityConnector {
     pub live_queries: LiveQueries,
     pub registry: Registry,

@@ -1,4 +1,4 @@
-//! What a turn has for its entity's connections, once it is durable.
+//! A turn's messages and changes for its entity's connections, which apply once the turn is durable.
 
 use std::sync::Arc;
 

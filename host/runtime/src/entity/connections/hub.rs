@@ -28,7 +28,7 @@ pub(crate) struct Hub {
     changed: Notify,
 }
 
-/// What all hubs of a node share.
+/// The state that all hubs of a node share.
 pub(super) struct HubContext {
     pub(super) owned_shards: OwnedShards,
     pub(super) metrics: Metrics,
@@ -37,7 +37,7 @@ pub(super) struct HubContext {
     pub(super) upkeep_wanted: Notify,
 }
 
-/// What shows that a turn has counted.
+/// The evidence that a turn is durable, so that its messages may leave.
 pub(crate) enum TurnProof {
     /// Its own write, whose commit checks the epoch.
     Stored(Commit),

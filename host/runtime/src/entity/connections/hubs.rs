@@ -28,7 +28,7 @@ pub(crate) struct Hubs {
     shards: Vec<Mutex<HashMap<Address, Arc<Hub>>>>,
 }
 
-/// What an instance has of its entity's connections.
+/// An instance's copy of its entity's connections.
 pub(crate) struct LoadedConnections {
     pub(crate) roster: Roster,
     pub(crate) hub: Arc<Hub>,

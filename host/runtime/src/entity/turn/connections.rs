@@ -1,4 +1,4 @@
-//! What a turn finds of its entity's connections, and what it does to them.
+//! Gives a turn its entity's connections, and checks the turn's messages and changes for them.
 
 use std::sync::Arc;
 
