@@ -1,4 +1,4 @@
-//! The opening, messages and close of a connection, as the host names them to an entity.
+//! The facts that the host gives an entity about one connection.
 
 use prost::Message;
 
