@@ -316,7 +316,7 @@ async fn a_client_is_told_the_delay_and_finds_nothing_that_another_call_has_left
 fn every_sdk_words_its_own_faults_as_the_host_knows_them() {
     for (folder, names) in [
         ("src", ["rejection.rs", "call.rs", "http.rs", "context.rs"]),
-        ("python/src/stead", ["rejection.py", "call.py", "http.py", "context.py"]),
+        ("python/src/stead", ["rejection.py", "call.py", "http.py", "context/actions.py"]),
         ("typescript/src", ["loop/task.ts", "setting.ts", "http.ts", "context.ts"]),
     ] {
         let read =

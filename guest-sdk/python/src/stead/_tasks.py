@@ -217,7 +217,7 @@ class Awaited(Coroutine[Any, Any, T]):
         self._is_used = False
         self._forgotten = forgotten if serves_asgi() else None
         frame: Any = sys._getframe(1)
-        while frame.f_globals.get("__name__") == "stead.context":
+        while frame.f_globals.get("__name__") == "stead.context.actions":
             frame = frame.f_back
         self._place = frame.f_code, frame.f_lasti, frame.f_lineno
 
