@@ -19,6 +19,12 @@ class Line(Message, name="test.RoomLine"):
     room: str = field(2, "string")
 
 
+class Letter(Message, name="test.RoomLetter"):
+    to: Line | None = field(1, lambda: Line)
+    floor: int | None = field(2, "int32", optional=True)
+    user: str = field(3, "string")
+
+
 class Handlers:
     state: Line
 
@@ -88,6 +94,35 @@ def test_a_reply_follows_the_messages_of_its_turn_which_has_the_claims_and_key_o
     ada.close()
     assert (texts(ada), ada.is_open, ada.error) == (["hello", "ada in lobby"], False, None)
     assert texts(bob) == ["hello", "Ada left 1"]
+
+
+def test_later_messages_get_nested_keys_and_claimed_fields_and_nothing_else() -> None:
+    class Desks(Service, name="test.RoomDesks"):
+        @rpc("Join", Letter, Letter, streamed_in=True, streamed_out=True, key="to.room floor", lasting="user")
+        def join(self, ctx: Any, request: Letter) -> Any: ...
+
+    class Desk(Value, Desks, journal="desk"):
+        state: Line
+
+        def join_opened(self, ctx: Any, opening: Letter) -> None: ...
+
+        def join(self, ctx: Any, message: Letter) -> Letter:
+            return message
+
+        def join_closed(self, ctx: Any) -> None: ...
+
+    ada = scenario(Desk, "a/2").connect(Desk.join, Letter(to=Line(room="a", text="first"), floor=2, user="ada"))
+    ada.send(Letter()).then_reply(Letter(to=Line(room="a"), floor=2, user="ada"))
+    sent = Letter(to=Line(text="next"))
+    ada.send(sent).then_reply(Letter(to=Line(room="a", text="next"), floor=2, user="ada"))
+    assert sent == Letter(to=Line(text="next"))
+    ada.send(Letter(floor=0)).then_rejected(Code.INVALID_ARGUMENT)
+
+
+def test_a_message_for_another_entity_ends_the_connection(party: Any) -> None:
+    _, ada, bob = party
+    ada.send(Line(text="hello", room="attic")).then_rejected(Code.INVALID_ARGUMENT)
+    assert (ada.error.code, texts(bob)) == (Code.INVALID_ARGUMENT, ["Ada left 1"])
 
 
 def test_a_rejected_message_sends_nothing_and_is_followed_by_the_close(party: Any) -> None:

@@ -11,7 +11,7 @@ import pytest
 import stead
 from google.protobuf import descriptor_pb2 as pb
 from stead import decode, encode
-from stead.build.descriptor import FieldOptions
+from stead.build.descriptor import Allow, AllowedClaim, FieldOptions, Limit, MethodOptions, ServiceOptions
 from stead.build.fault import BuildError
 from stead.build.generate import Generator
 from stead.replicated.encoding import Encoding
@@ -113,3 +113,20 @@ def test_the_entity_key_is_found_in_the_nearest_message_that_has_one():
     messages = [{"name": "Key", "field": parts}, {"name": "Request", "field": fields}]
     generator = Generator(pb.FileDescriptorSet(file=[{"message_type": messages}]).SerializeToString())
     assert generator.key_paths(".Request") == ["key.tenant_id", "key.from_"]
+
+
+def test_a_connection_names_the_fields_of_its_rule_and_its_limit(tmp_path, monkeypatch):
+    marked = pb.FieldOptions.FromString(encode(FieldOptions(entity_key=True)))
+    message = {"name": "Line", "field": [{"name": "room", "number": 1, "type": 9, "options": marked}]}
+    shared = ServiceOptions(allow=Allow(claims=[AllowedClaim(), AllowedClaim(equals_field="from.userId")]))
+    own = MethodOptions(allow=Allow(), limit=Limit(by="tenant"))
+    method = {"input_type": ".Line", "output_type": ".Line", "client_streaming": True, "server_streaming": True}
+    methods = [
+        method | {"name": "Join"},
+        method | {"name": "Visit", "options": pb.MethodOptions.FromString(encode(own))},
+    ]
+    service = {"name": "Rooms", "method": methods, "options": pb.ServiceOptions.FromString(encode(shared))}
+    write(tmp_path / "lasting", {"name": "a.proto", "message_type": [message], "service": [service]})
+    monkeypatch.syspath_prepend(tmp_path)
+    declared = importlib.import_module("lasting.a").Rooms.__rpcs__
+    assert (declared["Join"].lasting, declared["Visit"].lasting) == ("from_.user_id", "tenant")

@@ -27,6 +27,8 @@ class Rpc:
     service: str = ""
     #: The fields of the entity key, like `order.id`, between spaces.
     key: str = ""
+    #: In a connection: the fields that its rule and its limit name, which later messages get from the opening as well.
+    lasting: str = ""
 
 
 def rpc(
@@ -38,11 +40,13 @@ def rpc(
     streamed_out: bool = False,
     role: str = "",
     key: str = "",
+    lasting: str = "",
 ) -> Callable[[F], F]:
     """Declares the method that serves an rpc."""
 
     def declare(function: F) -> F:
-        function.__rpc__ = Rpc(name, request, reply, streamed_in, streamed_out, role, key=key)  # type: ignore[attr-defined]
+        declared = Rpc(name, request, reply, streamed_in, streamed_out, role, key=key, lasting=lasting)
+        function.__rpc__ = declared  # type: ignore[attr-defined]
         return function
 
     return declare

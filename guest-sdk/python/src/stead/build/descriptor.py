@@ -21,11 +21,31 @@ class FieldOptions(Message, name="google.protobuf.FieldOptions"):
     legacy_key: bool = _field(50002, "bool")
 
 
+class AllowedClaim(Message, name="stead.AllowedClaim"):
+    equals_field: str = _field(3, "string")
+
+
+class Allow(Message, name="stead.Allow"):
+    claims: list[AllowedClaim] = _field(2, lambda: AllowedClaim, repeated=True)
+
+
+class Limit(Message, name="stead.Limit"):
+    by: str = _field(3, "string")
+
+
+class ServiceOptions(Message, name="google.protobuf.ServiceOptions"):
+    #: The extension `stead.service_allow`.
+    allow: Allow | None = _field(50806, lambda: Allow)
+
+
 class MethodOptions(Message, name="google.protobuf.MethodOptions"):
     #: The extension `stead.workflow_role`.
     workflow_role: int = _field(50804, "int32")
     #: The extension `stead.streamed_command`.
     streamed_command: bool = _field(50810, "bool")
+    #: The extensions `stead.allow` and `stead.limit`.
+    allow: Allow | None = _field(50806, lambda: Allow)
+    limit: Limit | None = _field(50850, lambda: Limit)
 
 
 class FieldDescriptor(Message, name="google.protobuf.FieldDescriptorProto"):
@@ -74,6 +94,7 @@ class MethodDescriptor(Message, name="google.protobuf.MethodDescriptorProto"):
 class ServiceDescriptor(Message, name="google.protobuf.ServiceDescriptorProto"):
     name: str = _field(1, "string")
     method: list[MethodDescriptor] = _field(2, lambda: MethodDescriptor, repeated=True)
+    options: ServiceOptions | None = _field(3, lambda: ServiceOptions)
 
 
 class Location(Message, name="google.protobuf.SourceCodeInfo.Location"):

@@ -15,6 +15,7 @@ from stead.build.descriptor import (
     FileDescriptorSet,
     MessageDescriptor,
     MethodDescriptor,
+    MethodOptions,
     ServiceDescriptor,
 )
 from stead.build.fault import BuildError
@@ -342,10 +343,12 @@ class Source:
         _refuse_twins(full_name, [method.name for method in service.method], lambda name: attribute(name, TAKEN))
         body = self._docs(path)
         for at, (method, role) in enumerate(zip(service.method, roles, strict=True)):
-            body += ["", *self._method(method, role, (*path, 2, at))]
+            body += ["", *self._method(service, method, role, (*path, 2, at))]
         return [f'class {type_name(service.name)}(_Service, name="{full_name}"):', *_indented(body or ["pass"])]
 
-    def _method(self, method: MethodDescriptor, role: str, path: tuple[int, ...]) -> list[str]:
+    def _method(
+        self, service: ServiceDescriptor, method: MethodDescriptor, role: str, path: tuple[int, ...]
+    ) -> list[str]:
         request, reply = self._type(method.input_type), self._type(method.output_type)
         options = [f'"{method.name}"', _global(request), _global(reply)]
         if method.client_streaming:
@@ -353,6 +356,8 @@ class Source:
             # An entity serves it as a connection, whose handler takes one message.
             may_be_connection = method.server_streaming and self.generator.key_paths(method.input_type)
             request = "_typing.Any" if may_be_connection else f"_Requests[{request}]"
+            if may_be_connection and (lasting := " ".join(_lasting_paths(service, method))):
+                options.append(f"lasting={lasting!r}")
         # Each turn of a streamed command is handled as a unary call is.
         if method.server_streaming and not (method.options and method.options.streamed_command):
             options.append("streamed_out=True")
@@ -415,6 +420,18 @@ def _quoted(text: str) -> str:
 
 def _indented(lines: list[str]) -> list[str]:
     return [f"    {line}" if line else "" for line in lines]
+
+
+def _lasting_paths(service: ServiceDescriptor, method: MethodDescriptor) -> list[str]:
+    """The fields of the request that the method's rule compares with a claim, or by which its limit counts."""
+    options = method.options or MethodOptions()
+    allow = options.allow
+    if allow is None and service.options is not None:
+        allow = service.options.allow
+    paths = [] if allow is None else [claim.equals_field for claim in allow.claims]
+    if options.limit is not None:
+        paths.append(options.limit.by)
+    return [".".join(map(attribute, path.split("."))) for path in paths if path]
 
 
 def _roles(file: str, full_name: str, service: ServiceDescriptor) -> list[str]:

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from copy import copy
 from typing import TYPE_CHECKING, Any
 
 from stead._contract import Entry
 from stead.call import CLAIM, Claims
 from stead.function import Method
-from stead.message import Message, decode
-from stead.rejection import Rejected
+from stead.message import Message, decode, encode
+from stead.rejection import Code, Rejected
 from stead.testing.connections import FakeClient
+from stead.testing.host import FakeHost
+from stead.testing.keys import key_of, lasting_fields
 from stead.testing.then import Then
 
 if TYPE_CHECKING:
     from stead.testing.entities import TimedScenario
+
+OTHER_ENTITY = "the message names another entity than its connection; leave the key out, or open another connection"
 
 
 class ConnectedClient:
@@ -25,7 +28,8 @@ class ConnectedClient:
     def __init__(self, scenario: TimedScenario, method: Method, opening: Message, claims: Claims | None) -> None:
         self._scenario = scenario
         self._method = method
-        self._opening = copy(opening)
+        self._key = key_of(method.rpc, opening)
+        self._lasting = lasting_fields(method.rpc, opening)
         #: The entity's `ctx.connection_id`.
         self.id = f"connection-{len(scenario._schedule.clients) + 1}"
         if claims is None:
@@ -37,12 +41,9 @@ class ConnectedClient:
         self.opened = self._turn("opened", opening)
 
     def send(self, message: Message) -> Then[Any, Any]:
-        """Runs the turn of a message, which may leave out the entity's key."""
-        message = copy(message)
-        for field in self._method.rpc.key.split():
-            if "." not in field and not getattr(message, field):
-                setattr(message, field, getattr(self._opening, field))
-        return self._turn("message", message)
+        """Runs the turn of a message. It may leave out the entity's key, and the fields that the method's rule and limit
+        name."""
+        return self._turn("message", decode(type(message), self._lasting + encode(message)))
 
     def close(self) -> Then[Any, Any]:
         """Leaves, and runs the closing turn."""
@@ -71,7 +72,11 @@ class ConnectedClient:
     def _turn(self, turn: str, request: Message | None) -> Then[Any, Any]:
         if not self.is_open:
             raise AssertionError(f"{self.id} has ended: {self.error or 'it was closed'}")
-        outcome = self._scenario._connection_turn(self.id, turn, request)
+        if request is None or key_of(self._method.rpc, request) == self._key:
+            outcome = self._scenario._connection_turn(self.id, turn, request)
+        else:
+            refusal = Rejected(Code.INVALID_ARGUMENT, OTHER_ENTITY)
+            outcome = Then(self._scenario, self._method, self._scenario._now_ms, refusal, FakeHost(), effects=[])
         if outcome.rejection is not None and self.is_open:
             self._client.error = outcome.rejection
             self._client.phase = "ended" if turn == "opened" else "closing"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import reduce
 from typing import Any, Protocol
 
 from stead._contract import Deleted, Forwarded, Target
@@ -11,6 +10,7 @@ from stead.function import FUNCTIONS
 from stead.lifetime import ERASE
 from stead.rejection import Code, Rejected
 from stead.service import Rpc
+from stead.testing.keys import value_at
 from stead.testing.then import Then
 
 CALLS_MAX = 128
@@ -82,7 +82,7 @@ def _entity_id(home: Participant, rpc: Rpc, request: Any) -> str:
     call = f"its call of /{rpc.service}/{rpc.name} in together"
     parts = []
     for field in rpc.key.split():
-        value = reduce(lambda owner, name: getattr(owner, name, None), field.split("."), request)
+        value = value_at(request, field)
         if value in (None, ""):
             fault = f"field {field} is the entity's key and must not be empty"
             raise _refused(home, f"{call}: {fault}", Code.INVALID_ARGUMENT)
