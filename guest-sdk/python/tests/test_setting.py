@@ -3,6 +3,7 @@ from types import SimpleNamespace
 from typing import Any
 from urllib.request import getproxies_environment
 
+import pytest
 from stead import Action, ActionContext, Code, Message, _ambient, _environment, _host
 from stead.build.system import temporary
 from stead.message import field
@@ -79,11 +80,25 @@ def test_a_temporary_file_outside_an_action_is_logged_once(monkeypatch, capsys) 
         assert capsys.readouterr().err.count("the events of a replay share") == warnings
 
 
-def test_a_view_that_misses_a_variable_is_logged_once(monkeypatch, capsys) -> None:
-    monkeypatch.setattr(_host, "current", SimpleNamespace(tasks=None))
-    monkeypatch.setattr(_ambient, "metadata", ())
-    variables = _environment.Variables({b"OWN": b"1"})
-    for file in ("shop/view.py", "shop/view.py", "/packages/other.py"):
-        exec(compile("variables.get(b'OWN')\nvariables.get(b'COLOUR')", file, "exec"), {"variables": variables})
-    (line,) = capsys.readouterr().err.splitlines()
-    assert line.startswith("warning: shop/view.py:2 reads os.environ, which has no settings")
+@pytest.mark.parametrize(
+    ("code", "places"),
+    [
+        ("os.getenv('COLOUR')", ["shop/view.py:1"]),
+        ("os.environ['DEFAULT']", ["shop/view.py:1"]),
+        ("os.path.expandvars('$COLOUR')", ["shop/view.py:1"]),
+        ("of_package()", ["/packages/paint.py:1, called by shop/view.py:1,"]),
+        ("os.environ['OWN'] = '1'; os.getenv('OWN')", []),
+        ("getproxies_environment()", []),
+    ],
+)
+def test_a_view_that_may_miss_a_setting_is_logged_once(monkeypatch, capsys, code: str, places: list[str]) -> None:
+    of_package = eval(compile("lambda: os.getenv('COLOUR')", "/packages/paint.py", "eval"))
+    with monkeypatch.context() as patch:
+        patch.setattr(_host, "current", SimpleNamespace(tasks=None))
+        patch.setattr(_ambient, "metadata", ())
+        patch.setattr(_environment, "misses", _environment.Misses())
+        patch.setattr(os.environ, "_data", _environment.Variables({b"DEFAULT": b"1"}))
+        for _ in range(2):
+            exec(compile(code, "shop/view.py", "exec"), globals(), {"of_package": of_package})
+    warnings = [line.partition(" reads os.environ, which has no")[0] for line in capsys.readouterr().err.splitlines()]
+    assert warnings == [f"warning: {place}" for place in places]

@@ -229,9 +229,14 @@ def _install_dates() -> None:
 
     methods: list[tuple[type, Any]] = [(datetime, now), (datetime, utcnow), (date, today)]
     for kind, method in methods:
-        (attributes,) = gc.get_referents(vars(kind))
-        _replaced.append(attributes[method.__name__])
-        attributes[method.__name__] = classmethod(method)
+        replace_method(kind, method.__name__, classmethod(method))
+
+
+def replace_method(kind: type, name: str, method: object) -> None:
+    """Changes a class that is written in C, which `setattr` refuses."""
+    (attributes,) = gc.get_referents(vars(kind))
+    _replaced.append(attributes[name])
+    attributes[name] = method
     (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
 
 

@@ -17,7 +17,7 @@ from stead.call import SETTING
 
 ADVICE = "read it in an action or an HTTP handler, or use ctx.setting"
 #: Their frames lie between this module and the code that reads a variable.
-MAPPING_MODULES = (__name__, "os", "collections.abc", "_collections_abc")
+MAPPING_MODULES = (__name__, "os", "collections", "collections.abc", "_collections_abc", "string")
 #: These go through all variables, but only to pick their own.
 PICKING_PACKAGES = ("dotenv", "flask", "pydantic", "pydantic_settings", "urllib")
 
@@ -40,7 +40,9 @@ class Variables(MutableMapping[Any, Any]):
         name = os.fsdecode(key)
         given = self._given()
         if name not in given:
-            misses.note(name, is_set=key in self._own)
+            # Within a call, the program's own assignment would also hide a setting.
+            if misses.is_importing or self._changed.get(name) != _ambient.call:
+                misses.note(name, is_set=key in self._own)
             return self._own[key]
         value = given[name]
         return os.environ.encodevalue(_host.current.secret(name) if value is None else value)
@@ -101,13 +103,12 @@ class Misses:
         """Without a name, code reads all variables, as pydantic's `BaseSettings` does."""
         if self.is_importing:
             self._note_early(name, is_set)
-        elif _host.current.tasks is None:
-            settings = _deployed()
-            if not settings and not is_set:
-                self._note_without_settings()
-            for setting in settings:
-                if name in (None, setting):
-                    self._warn(f"os.environ lacks the setting {setting} in an entity: {ADVICE}")
+        elif _host.current.tasks is None and not isinstance(_host.current, _host.NoHost):
+            missed = [setting for setting in _deployed() if name in (None, setting)]
+            for setting in missed:
+                self._warn(f"os.environ lacks the setting {setting} in an entity: {ADVICE}")
+            if not missed:
+                self._note_possible_miss()
 
     def note_listed_secrets(self) -> None:
         reader = _reader()
@@ -117,14 +118,19 @@ class Misses:
     def note_unlisted(self, name: str, fault: ValueError) -> None:
         self._warn(f"a listing of os.environ leaves out the secret {name}: {fault}")
 
-    def _note_without_settings(self) -> None:
-        """A view or a replay does not learn the names of the settings, so any variable of the project may be one."""
+    def _note_possible_miss(self) -> None:
+        """Any variable may be deployed: only actions learn the names of secrets, and no view or replay those of settings."""
         reader = _reader()
-        if reader is not None and _frame_of_project(reader) is reader:
-            self._warn(
-                f"{_place(reader)} reads os.environ, which has no settings or secrets in an entity, a view or a "
-                "workflow: put the value into an event or a request"
-            )
+        if reader is None or _package(reader) in sys.stdlib_module_names:
+            return
+        own = _frame_of_project(reader)
+        place = _place(reader)
+        if own is not None and own is not reader:
+            place += f", called by {_place(own)},"
+        self._warn(
+            f"{place} reads os.environ, which has no settings or secrets in an entity, a view or a workflow: put the "
+            "value into an event or a request"
+        )
 
     def _note_early(self, name: str | None, is_set: bool) -> None:
         reader = _reader()
@@ -177,11 +183,16 @@ def _deployed() -> dict[str, str | None]:
 def _reader() -> FrameType | None:
     """The code that reads the environment. None if it only sets a default."""
     frame = sys._getframe()
-    while frame.f_back is not None and frame.f_globals.get("__name__") in MAPPING_MODULES:
+    while frame.f_back is not None and _reads_for_caller(frame):
         if frame.f_code.co_name == "setdefault":
             return None
         frame = frame.f_back
     return frame
+
+
+def _reads_for_caller(frame: FrameType) -> bool:
+    module = frame.f_globals.get("__name__")
+    return module in MAPPING_MODULES or (module == "posixpath" and frame.f_code.co_qualname.startswith("expandvars"))
 
 
 def _package(frame: FrameType) -> str:

@@ -18,9 +18,9 @@ Replacement = tuple[Any, str, Any]
 ADVICE = "an action has asyncio's tasks, and ctx.effect gives work away"
 
 
-def refuse(what: str) -> NoReturn:
+def refuse(what: str, advice: str = ADVICE) -> NoReturn:
     """Also logs the error, since packages swallow it and then lose the work of their thread."""
-    message = f"a function cannot {what}: {ADVICE}"
+    message = f"a function cannot {what}: {advice}"
     frame = sys._getframe(1)
     while frame.f_back is not None and _is_runtime(frame.f_globals.get("__name__", "")):
         frame = frame.f_back

@@ -294,6 +294,24 @@ def check_a_refused_thread_is_logged():
             refused()
 
 
+def check_a_wait_for_a_held_lock_is_refused_and_logged():
+    import threading
+
+    lock = threading.Lock()
+
+    def enter():
+        with lock:
+            pass
+
+    with lock:
+        assert not lock.acquire(blocking=False) and not lock.acquire(timeout=0)
+        for refused in (enter, lock.acquire, threading.Condition(lock).acquire):
+            with redirect_stderr(io.StringIO()) as log, raises(RuntimeError, "threading.Lock that is already held"):
+                refused()
+            assert "library.py:" in log.getvalue() and "asyncio.Lock" in log.getvalue()
+    assert lock.acquire()
+
+
 def check_settings_that_the_environment_lacks_are_logged():
     from unittest.mock import patch
 
@@ -303,7 +321,9 @@ def check_settings_that_the_environment_lacks_are_logged():
     _ambient.begin_call([Entry("stead-setting-COLOUR", "red")])
     with patch.object(_host.current, "tasks", None), redirect_stderr(io.StringIO()) as log:
         assert [os.getenv(name) for name in ("COLOUR", "COLOUR", "OTHER")] == [None] * 3
-    assert log.getvalue() == f"warning: os.environ lacks the setting COLOUR in an entity: {_environment.ADVICE}\n"
+    of_setting, of_possible_secret = log.getvalue().splitlines()
+    assert of_setting == f"warning: os.environ lacks the setting COLOUR in an entity: {_environment.ADVICE}"
+    assert "library.py:" in of_possible_secret and "has no settings or secrets" in of_possible_secret
 
 
 def check_a_file_has_the_time_of_the_build_only_in_an_action():

@@ -6,9 +6,12 @@ import _thread
 import errno
 from typing import Any, NoReturn
 
-from stead import _threads
+from stead import _ambient, _threads
 
 NO_PROCESS = "a function cannot start a process: run it as a service, and call that with ctx.fetch"
+HELD_LOCK = "no other thread can release it; use asyncio.Lock between tasks, or threading.RLock in nested code"
+
+_blocking_acquire = _thread.LockType.acquire
 
 
 def _no_process(*_: Any, **__: Any) -> NoReturn:
@@ -19,8 +22,17 @@ def _no_thread(*_: Any, **__: Any) -> NoReturn:
     _threads.refuse("start a thread")
 
 
+def _acquire(lock: _thread.LockType, /, blocking: bool = True, timeout: float = -1) -> bool:
+    """An endless wait would trap in the C library, without a reason."""
+    if blocking and timeout == -1 and lock.locked():
+        _threads.refuse("wait for a threading.Lock that is already held", HELD_LOCK)
+    return _blocking_acquire(lock, blocking, timeout)
+
+
 def install() -> None:
     vars(_thread).update(start_new=_no_thread, start_new_thread=_no_thread, start_joinable_thread=_no_thread)
+    for name in ("acquire", "acquire_lock", "__enter__"):
+        _ambient.replace_method(_thread.LockType, name, _acquire)
 
 
 def adjust(module: Any) -> None:
