@@ -13,6 +13,7 @@ mod backlog;
 mod decode;
 mod entity_key;
 mod false_rows;
+mod false_values;
 pub(crate) mod framing;
 mod gate;
 mod handler;
@@ -28,6 +29,8 @@ mod publisher;
 mod reading;
 pub(crate) mod record;
 mod removals;
+#[cfg(test)]
+mod row_tests;
 mod shown_keys;
 pub(crate) mod start;
 mod status;

@@ -84,10 +84,13 @@ async fn keys_prefixes_and_tombstones_of_kafkas_tools_are_understood() {
         (r#"{"id":5}"#, Some(r#"{"id": "4", "text": "own"}"#)),
         (r#"{"id":4,"line":1}"#, Some(r#"{"text": "whole"}"#)),
         ("\0\0\0\0\0\0\0\x7f", Some(r#"{"text": "binary"}"#)),
+        ("6", Some(r#"{"text": "B9A="}"#)),
     ];
     send("notes", &records).await;
     has_texts(&host, "4", &["plain", "first", "nested", "own"]).await;
     has_texts(&host, "000000000000007f", &["binary"]).await;
+    host.logs("the field topics.v1.Note.text gets a few bytes in base64").await;
+    host.logs("a CloudEvent without a value counts as a tombstone").await;
 
     host.logs("a subscription begins to read group=\"topic:news/logs\"").await;
     for key in [r#"{"id":7}"#, "7", r#"{"other":7}"#, "Struct{id=7}"] {
@@ -95,13 +98,16 @@ async fn keys_prefixes_and_tombstones_of_kafkas_tools_are_understood() {
     }
     send("news", &[("8", Some(r#"{"id": 0}"#)), ("8", None), ("0", Some("{}"))]).await;
     send("news", &[("70", Some(r#"{"id": 71,"#)), ("70", None)]).await;
+    let skipped = json!({"key": "80", "value": r#"{"id": 81}"#, "partition": 0, "headers": {"ce_type": "other"}});
+    broker.kafka_client().call("send", json!({"topic": "news", "records": [skipped]})).await;
+    send("news", &[("80", None)]).await;
     let like_a_long = "\0\0\0\0\x01\0\x08\x0c";
     send("news", &[(like_a_long, Some(r#"{"id": 12}"#)), (like_a_long, None)]).await;
     has_texts(&host, "12", &["touched", "forgotten"]).await;
     let life = ["touched", "touched", "forgotten"];
     has_texts(&host, "7", &[&life[..], &life[..], &["touched"][..], &life[..]].concat()).await;
     has_texts(&host, "0", &["touched"]).await;
-    becomes("the dead letters", 10, async || dead_letters(&host).await.len()).await;
+    becomes("the dead letters", 11, async || dead_letters(&host).await.len()).await;
     let letters = json!(dead_letters(&host).await).to_string();
     for reason in [
         "Avro",

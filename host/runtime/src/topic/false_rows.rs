@@ -13,6 +13,8 @@ const CHANGE_EVENT: &str = "the message is a change event of Debezium, whose row
     transform io.debezium.transforms.ExtractNewRecordState, or give the request the fields after and op";
 const DELETED_ROW: &str = "the row is marked as __deleted, but the request has no such field, so it looks like a live row; \
     set Debezium's delete.tombstone.handling.mode=tombstone, or add a field with the json_name __deleted";
+const DELETION: &str = "the message is Debezium's change event for a deletion, but the request would look like a live row \
+    with defaults; give the request the field before, or unwrap the event with io.debezium.transforms.ExtractNewRecordState";
 
 /// Says what the message is instead, and what to do.
 pub fn find(method: &Method, message: &TopicMessage) -> Option<&'static str> {
@@ -44,7 +46,7 @@ fn may_be_empty(method: &Method, message: &TopicMessage) -> bool {
 
 fn of_debezium(input: &MessageDescriptor, message: &TopicMessage) -> Option<&'static str> {
     let mentions = |name: &[u8]| memchr::memmem::find(&message.data, name).is_some();
-    if !mentions(b"\"__deleted\"") && !mentions(b"\"op\"") {
+    if !mentions(b"\"__deleted\"") && !mentions(b"\"after\"") {
         return None;
     }
     let takes = |name: &str| input.fields().any(|field| json_members::resembles(&field, name));
@@ -58,6 +60,19 @@ fn of_debezium(input: &MessageDescriptor, message: &TopicMessage) -> Option<&'st
     if matches!(ignored("__deleted"), Some("true" | "\"true\"")) {
         return Some(DELETED_ROW);
     }
-    let is_change = ignored("op").is_some() && ignored("after").is_some() && !takes("before");
-    is_change.then_some(CHANGE_EVENT)
+    // Debezium's converter for CloudEvents moves the operation into an attribute.
+    let operation = ignored("op").or(message.header("ce-iodebeziumop"))?;
+    if takes("before") {
+        return None;
+    }
+    if ignored("after").is_some() {
+        return Some(CHANGE_EVENT);
+    }
+    // The Kafka key would fill the missing row, so the function could not see that it is missing.
+    let paths = key::key_paths(input);
+    let has_key_in_row = paths
+        .iter()
+        .filter_map(|path| path.first())
+        .any(|field| json_members::resembles(field, "after"));
+    (has_key_in_row && operation.trim_matches('"') == "d").then_some(DELETION)
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::limits::MESSAGE_HEADER_BYTES_MAX;
 use stead_codec::json_members;
 
-const CONNECT_DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
+pub const CONNECT_DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
 
 /// How a Kafka key becomes an entity's id.
 #[derive(Clone, Copy, Debug, PartialEq)]

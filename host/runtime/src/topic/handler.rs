@@ -73,7 +73,7 @@ impl Subscribers {
         let (service, method) = match (self.taker(kind), kind) {
             (Some(taker), _) => taker,
             (None, Some(TOMBSTONE)) => return Ok(None),
-            (None, None) if self.for_data().next().is_none() => return Ok(None),
+            (None, None) if !self.take_rows() => return Ok(None),
             (None, Some(kind)) if self.only().is_some_and(|(_, it)| !is_known(it, kind)) => {
                 return Err(unreadable(&format!(
                     "its type {kind} looks like another message than the request; name the type that the method takes in \
@@ -99,19 +99,48 @@ impl Subscribers {
         }))
     }
 
-    /// The entity of a row that cannot be read as a whole, if its key fields can.
-    pub fn entity_of_unreadable(&self, row: &ReceivedMessage) -> Option<EntityId> {
-        let (_, method) = self.taker(row.content.header("ce-type"))?;
-        let data = decode::key_members(&method.descriptor.input(), &row.content)?;
-        let content =
-            TopicMessage { key: None, headers: row.content.headers.clone(), data: data.into() };
-        let payload = decode::request(method, &content, row.keys).ok()?;
-        method.key.as_ref()?.read(&payload).ok()
+    /// The entity of a row that gives no request, if its key fields can be read.
+    pub fn entity_of_undelivered(&self, row: &ReceivedMessage) -> Option<EntityId> {
+        let key_members =
+            |method: &Method| decode::key_members(&method.descriptor.input(), &row.content);
+        let entity = |method: &Method, headers: Vec<(String, String)>, data: String| {
+            let content = TopicMessage { key: None, headers, data: data.into() };
+            let payload = decode::request(method, &content, row.keys).ok()?;
+            method.key.as_ref()?.read(&payload).ok()
+        };
+        if let Some((_, method)) = self.taker(row.content.header("ce-type")) {
+            return entity(method, row.content.headers.clone(), key_members(method)?);
+        }
+        // The key of another type may be the id of anything, so only the data and the subject count.
+        let of_data = self.methods.iter().find_map(|(_, method)| {
+            let data = key_members(method).filter(|data| data != "{}")?;
+            entity(method, Vec::new(), data)
+        });
+        of_data.or_else(|| {
+            let (_, method) = self.taker(Some(TOMBSTONE))?;
+            let headers = vec![
+                ("ce-type".to_owned(), TOMBSTONE.to_owned()),
+                ("ce-subject".to_owned(), row.content.header("ce-subject")?.to_owned()),
+            ];
+            entity(method, headers, String::new())
+        })
     }
 
     /// None if the message is for an action, or cannot be read.
     fn entity(&self, message: &ReceivedMessage) -> Option<Address> {
         self.request(message).ok()??.address().ok()
+    }
+
+    pub fn feed_entities(&self) -> bool {
+        self.methods.iter().any(|(_, method)| method.key.is_some())
+    }
+
+    pub fn take_rows(&self) -> bool {
+        self.for_data().next().is_some()
+    }
+
+    pub fn take_type_of(&self, row: &ReceivedMessage) -> bool {
+        self.taker(row.content.header("ce-type")).is_some()
     }
 
     pub fn skip_tombstones(&self) -> bool {

@@ -4,7 +4,6 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::Mutex;
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::limits;
 use crate::request::Request;
@@ -24,9 +23,6 @@ const TWO_ENTITIES: &str = "another entity is stored for this message's Kafka ke
     whole key as the id; the message does not reach that entity, so move or remove its data yourself";
 const ROUTED: &str = "the Kafka key names a table, but the entity key does not, so rows of two tables with one id reach \
     one entity; make Debezium's key.field.name a key field, or set key.enforce.uniqueness=false if the ids are unique";
-const UNSEEN_ROW: &str = "this tombstone goes to the entity that its Kafka key names, but its row was unreadable, or an \
-    earlier release may have read it without comparing the key with the data; if they differed, restore this entity and \
-    remove the row's";
 const SCHEMA_ID: &str = "the entity's id is made of the whole Kafka key, which begins like the schema registry's prefix; if \
     the key is Avro or protobuf, that is the wrong id, so send the keys as text or JSON";
 const DECIMAL: &str = "the Kafka key has a Decimal in base64, which is not decoded; decimal.format=NUMERIC in Connect's JSON \
@@ -46,8 +42,6 @@ pub struct KeyDoubts {
 /// The Kafka keys of this reading so far.
 #[derive(Default)]
 struct SeenKeys {
-    /// The hashes of recent rows' keys, whose tombstones `StrayKeys` can judge.
-    rows: HashSet<u64>,
     binary_lengths: HashSet<usize>,
     text_lengths: HashSet<usize>,
 }
@@ -75,19 +69,6 @@ impl SeenKeys {
         }
         kafka_key::has_length_prefix(key).then_some(PREFIXED_KEY)
     }
-
-    fn doubt_of_row(&mut self, key: &str, message: &ReceivedMessage) -> Option<&'static str> {
-        let hash = xxh3_64(key.as_bytes());
-        if entity_key::is_tombstone(&message.content) {
-            let is_unseen = message.subject() == Some(key) && !self.rows.contains(&hash);
-            return is_unseen.then_some(UNSEEN_ROW);
-        }
-        if self.rows.len() >= limits::SUBSCRIPTION_STRAY_KEYS_MAX {
-            self.rows.clear();
-        }
-        self.rows.insert(hash);
-        None
-    }
 }
 
 impl KeyDoubts {
@@ -95,19 +76,7 @@ impl KeyDoubts {
     pub fn note(&self, message: &ReceivedMessage, request: &Request) -> Option<&'static str> {
         let key = message.content.header(MESSAGE_KEY)?;
         let id = request.method.key.as_ref()?.read(&request.payload).ok()?;
-        let mut seen = self.seen.lock();
-        let of_form = seen.doubt_of_form(key, message.keys, &id);
-        if message.keys.reading == KeyReading::Unwrapped {
-            return of_form;
-        }
-        seen.doubt_of_row(key, message).or(of_form)
-    }
-
-    /// An earlier row with the same key says nothing about the tombstone of this one.
-    pub fn note_unreadable(&self, message: &ReceivedMessage) {
-        if let Some(key) = message.content.header(MESSAGE_KEY) {
-            self.seen.lock().rows.remove(&xxh3_64(key.as_bytes()));
-        }
+        self.seen.lock().doubt_of_form(key, message.keys, &id)
     }
 
     pub async fn find(

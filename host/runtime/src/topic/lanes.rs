@@ -20,7 +20,7 @@ use crate::topic::progress::ReadingProgress;
 use crate::topic::removals::{UnreadAtRemoval, was_unread};
 use crate::topic::shown_keys::ShownKeys;
 use crate::topic::stray_keys::{KeyVerdict, StrayKeys};
-use crate::topic::{false_rows, tombstones};
+use crate::topic::{false_rows, false_values, tombstones};
 use stead_common::broker::{Delivery, DeliveryTicket, TopicEvent, TopicLog};
 use stead_common::{Code, Fence, LogThrottle, Status, clock};
 use stead_journal::StoreError;
@@ -57,6 +57,8 @@ struct QueuedMessage {
     /// As the revision of this generation reads it.
     read: (u64, Result<Option<Request>, Status>),
     verdict: KeyVerdict,
+    /// The warnings that were known when it was read.
+    doubts: Vec<&'static str>,
     bytes: usize,
     _unfinished: UnfinishedMessage,
 }
@@ -129,9 +131,12 @@ impl<'a> MessageLanes<'a> {
                 event = events.recv(), if is_open && has_room => match event.filter(|_| self.is_owner()) {
                     None => true,
                     Some(event) => {
+                        if matches!(event, TopicEvent::Removed { .. }) {
+                            self.strays.note_gap();
+                        }
                         let Some(delivery) = progress.admit(event) else { continue };
                         if delivery.data.is_none() && delivery.fault.is_none() && self.ignores_tombstones() {
-                            self.handler.publisher.count(self.group, "skipped");
+                            self.skip_tombstone(&delivery);
                             progress.finish(delivery.ticket);
                             continue;
                         }
@@ -167,6 +172,15 @@ impl<'a> MessageLanes<'a> {
             && !self.handler.registry.live().removed.has(&WorkTarget::reader(self.group, TOMBSTONE))
     }
 
+    fn skip_tombstone(&self, delivery: &Delivery) {
+        self.handler.publisher.count(self.group, "skipped");
+        if let Some(reason) = tombstones::doubt_of_event(delivery)
+            && let Some(left_out) = self.warnings.admit(&reason, clock::now())
+        {
+            tracing::warn!(group = &**self.group, at = %delivery.ticket, reason, left_out, "a message is skipped");
+        }
+    }
+
     /// Whether a change of the code has removed the message's method since it was published.
     fn has_lost_method(&self, kind: &str, ticket: DeliveryTicket, at_ms: u64) -> bool {
         let live = self.handler.registry.live();
@@ -190,6 +204,7 @@ impl<'a> MessageLanes<'a> {
     }
 
     fn queued(&self, mut delivery: Delivery) -> QueuedMessage {
+        let mut doubts = Vec::from_iter(tombstones::doubt_of_event(&delivery));
         let mut message = ReceivedMessage::of(self.group, self.keys, &mut delivery);
         // The clock of a broker or a publisher must not make a new message older than an erasure.
         let now_ms = clock::unix_ms();
@@ -208,17 +223,8 @@ impl<'a> MessageLanes<'a> {
             None => message.subject().map(Into::into),
         });
         self.shown.note_row(&subscribers, &message, request);
-        let verdict = match &read {
-            Ok(Some(request)) => KeyVerdict {
-                doubt: self.doubts.note(&message, request),
-                ..self.strays.judge(&subscribers, &message, request)
-            },
-            Ok(None) => KeyVerdict::default(),
-            Err(_) => {
-                self.doubts.note_unreadable(&message);
-                self.strays.judge_unreadable(&subscribers, &message)
-            }
-        };
+        let verdict = self.strays.judge(&subscribers, &message, request);
+        doubts.extend(request.and_then(|request| self.doubts.note(&message, request)));
         let bytes = 2 * message.content.size() + request.map_or(0, |it| it.payload.len());
         let Delivery { ticket, at_ms, .. } = delivery;
         QueuedMessage {
@@ -228,6 +234,7 @@ impl<'a> MessageLanes<'a> {
             lane,
             read: (subscribers.generation, read),
             verdict,
+            doubts,
             bytes,
             _unfinished: self.handler.backlog.add(),
         }
@@ -289,12 +296,8 @@ impl<'a> MessageLanes<'a> {
     }
 
     /// The retry of a dead letter does not come here, so an operator can deliver a message despite these checks.
-    async fn call(
-        &self,
-        message: &ReceivedMessage,
-        verdict: &KeyVerdict,
-        request: Request,
-    ) -> Result<(), Status> {
+    async fn call(&self, queued: &QueuedMessage, request: Request) -> Result<(), Status> {
+        let QueuedMessage { message, verdict, doubts, .. } = queued;
         let journal = &self.handler.journal;
         let of_store = |error: StoreError| Status::unavailable(error.to_string());
         if let Some(cause) = false_rows::find(&request.method, &message.content) {
@@ -306,12 +309,16 @@ impl<'a> MessageLanes<'a> {
         if let Some(refusal) = &verdict.refusal {
             return Err(refusal.clone());
         }
-        if let Some(warning) = &verdict.warning {
-            self.warn("stray key", &request, warning);
+        if let Some((subject, warning)) = &verdict.warning {
+            self.warn(subject, &request, warning);
         }
         let found = self.doubts.find(journal, message, &request).await.map_err(of_store)?;
-        if let Some(doubt) = found.or(verdict.doubt) {
+        for doubt in found.iter().chain(doubts) {
             self.warn(doubt, &request, doubt);
+        }
+        for value in false_values::find(&request.method.descriptor.input(), &message.content) {
+            let reason = format!("the field {} {}", value.field.full_name(), value.cause);
+            self.warn(value.cause, &request, &reason);
         }
         self.handler.call(self.group, message, request).await
     }
@@ -331,10 +338,9 @@ impl<'a> MessageLanes<'a> {
         counted: &mut u32,
     ) -> Result<&'static str, Status> {
         let _permit = self.calls.acquire().await;
-        if queued.verdict.needs_store {
-            let stored = self.strays.store(&self.handler.journal, self.group).await;
-            stored.map_err(|error| Status::unavailable(error.to_string()))?;
-        }
+        let stored =
+            self.strays.store(&self.handler.journal, self.group, &mut queued.verdict).await;
+        stored.map_err(|error| Status::unavailable(error.to_string()))?;
         self.find_row_of_tombstone(queued).await?;
         let dead_letter = || queued.message.dead_letter_id(queued.at_ms);
         // A rejection leaves no receipt, and the same call might succeed now.
@@ -357,7 +363,7 @@ impl<'a> MessageLanes<'a> {
             }
         }
         let called = match queued.read.1.clone() {
-            Ok(Some(request)) => self.call(&queued.message, &queued.verdict, request).await,
+            Ok(Some(request)) => self.call(queued, request).await,
             Ok(None) => {
                 if let Some(left_out) = self.warnings.admit(&"skipped", clock::now()) {
                     let kind = queued.message.content.header("ce-type");

@@ -158,6 +158,7 @@ impl ReadingProgress {
             }
             record.value.put(position.clone());
             if let Some(last) = gaps.last() {
+                record.value.note_unchecked_rows();
                 record.value.gaps += gaps.len() as u64;
                 for gap in &gaps {
                     record.value.gap_offsets = record.value.gap_offsets.saturating_add(gap.offsets);

@@ -236,6 +236,8 @@ impl GroupReading {
         let log = brokers.log(topic, group).await.map_err(|it| it.to_string())?;
         let mut record = PositionRecord::read(journal, name).await.map_err(of_store)?;
         let start = self.group.start_in(handler, topic, &log);
+        let stored = record.value.find(&topic.name, &log);
+        let reached = stored.map(|position| position.next.clone()).unwrap_or_default();
         let mut position =
             start.find(&mut record.value).await.map_err(|fault| fault.to_string())?;
         let keys = start.key_reading(&mut record.value, &siblings).await.map_err(of_store)?;
@@ -244,10 +246,11 @@ impl GroupReading {
             return Err("the node has no lease".to_owned());
         }
         removals::note(&mut record.value.removals, &self.group.removed_by, &position.next, &log);
-        let strays = StrayKeys::new(&record.value);
+        record.value.note_unread_rows(&reached, &position);
         let unread = record.value.removals.clone();
         record.value.put(position.clone());
         record.value.turn += 1;
+        let strays = StrayKeys::new(&record.value);
         if !record.store(journal).await.map_err(of_store)? {
             return Ok(None);
         }

@@ -55,9 +55,9 @@ pub struct PositionRecord {
 pub struct StrayKeysRecord {
     #[prost(fixed64, repeated, tag = "1")]
     pub hashes: Vec<u64>,
-    /// Some have found no room.
+    /// Some rows were skipped or not compared with their keys, or their keys have found no room.
     #[prost(bool, tag = "2")]
-    pub has_more: bool,
+    pub has_unchecked_rows: bool,
 }
 
 /// How far a subscription has read one topic or subject in one log.
@@ -144,6 +144,19 @@ impl PositionRecord {
 
     pub fn find(&self, name: &str, log: &TopicLog) -> Option<&TopicPosition> {
         self.positions.iter().find(|it| it.name == name && it.is_in(log))
+    }
+
+    /// Notes whether a reading that starts at `start` passes rows unread. The last reading has ended at `reached`.
+    pub fn note_unread_rows(&mut self, reached: &PartitionOffsets, start: &TopicPosition) {
+        let is_ahead =
+            start.next.iter().any(|(partition, next)| next > reached.get(partition).unwrap_or(&0));
+        if is_ahead || start.is_moved {
+            self.note_unchecked_rows();
+        }
+    }
+
+    pub fn note_unchecked_rows(&mut self) {
+        self.stray_keys.get_or_insert_default().has_unchecked_rows = true;
     }
 
     /// Makes it the present position.
