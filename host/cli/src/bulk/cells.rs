@@ -320,7 +320,7 @@ fn enum_name(values: &EnumDescriptor, text: &str) -> Option<String> {
     found.next().filter(|_| is_word && found.next().is_none()).map(|it| it.name().into())
 }
 
-fn is_bare_hex(text: &str) -> bool {
+pub fn is_bare_hex(text: &str) -> bool {
     !text.is_empty() && database::base64_of_hex(text).is_some()
 }
 

@@ -6,7 +6,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage as _, 
 use serde_json::json;
 
 use crate::args::SpellingArgs;
-use crate::bulk::cells::{CellFault, CellOrigin, CellType, ColumnReader};
+use crate::bulk::cells::{CellFault, CellOrigin, CellType, ColumnReader, is_bare_hex};
 use crate::bulk::{column_names, database, numbers};
 use crate::limits::FIELD_PATH_DEPTH_MAX;
 use stead_codec::json_write::SpecialForm;
@@ -29,6 +29,8 @@ pub struct FieldColumn {
     is_object: bool,
     /// Whether a cell of this list has no braces, so that the column is no array of PostgreSQL.
     has_bare_items: bool,
+    /// Whether a JSON string for bytes may be hexadecimal, although JSON has base64.
+    may_be_hex: bool,
 }
 
 impl FieldColumn {
@@ -41,6 +43,7 @@ impl FieldColumn {
             reader: ColumnReader::new(CellType::of(&field), spelling),
             is_object: is_object(&field),
             has_bare_items: false,
+            may_be_hex: false,
             field,
         })
     }
@@ -48,6 +51,25 @@ impl FieldColumn {
     pub fn survey(&mut self, text: &str) {
         self.has_bare_items |= self.field.is_list() && !text.is_empty() && !text.starts_with('{');
         self.reader.survey(text);
+        if may_have_bytes(&self.field)
+            && let Ok(Some(json)) = self.structure(text)
+        {
+            self.survey_json(&json);
+        }
+    }
+
+    pub fn survey_json(&mut self, json: &str) {
+        self.may_be_hex = self.may_be_hex || has_hex(&self.field, json, 0);
+    }
+
+    pub fn warning_of_hex(&self) -> Option<String> {
+        if !self.may_be_hex {
+            return None;
+        }
+        Some(format!(
+            r"the column {:?} has bytes that are decoded as base64; if they are hexadecimal, write \x before the digits, which is \\x in JSON",
+            self.name
+        ))
     }
 
     pub fn json_value<'a>(&self, json: &'a str) -> CellValue<'a> {
@@ -257,6 +279,33 @@ pub fn settle(
         }
     }
     has_points
+}
+
+fn may_have_bytes(field: &FieldDescriptor) -> bool {
+    matches!(field.kind(), Kind::Bytes | Kind::Message(_))
+}
+
+/// Whether a string for bytes has only hexadecimal digits, with or without `0x`.
+fn has_hex(field: &FieldDescriptor, json: &str, depth: usize) -> bool {
+    // A level of messages may have a list or a map too.
+    if !may_have_bytes(field) || depth > 2 * FIELD_PATH_DEPTH_MAX {
+        return false;
+    }
+    if let Some(items) = json_members::items(json) {
+        return items.into_iter().any(|item| has_hex(field, item, depth + 1));
+    }
+    if CellType::of(field) == CellType::Bytes {
+        return string(json).is_some_and(|text| is_bare_hex(text.trim().trim_start_matches("0x")));
+    }
+    let Kind::Message(inner) = field.kind() else { return false };
+    json_members::of(json).into_iter().flatten().any(|(name, value)| {
+        let member = if field.is_map() {
+            Some(inner.map_entry_value_field())
+        } else {
+            column_names::exact_field(&inner, &name)
+        };
+        member.is_some_and(|member| has_hex(&member, value, depth + 1))
+    })
 }
 
 fn string(json: &str) -> Option<String> {

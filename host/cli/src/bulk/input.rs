@@ -115,11 +115,12 @@ impl HostRows {
             let columns = form.checked_columns(&names, &mut warnings);
             let mut columns = columns.map_err(|what| Failed::usage(what.to_string()))?;
             column::settle(&mut columns, CellOrigin::Json, true);
+            for row in page.text.lines() {
+                lines.push(self.line(row.into(), of_row(row, &mut columns, form), form)?);
+            }
+            warnings.extend(columns.iter().flatten().filter_map(FieldColumn::warning_of_hex));
             warnings.retain(|warning| !self.warnings.contains(warning));
             self.warnings.extend(warnings);
-            for row in page.text.lines() {
-                lines.push(self.line(row.into(), of_row(row, &columns, form), form)?);
-            }
         }
         Ok(lines)
     }
@@ -175,15 +176,17 @@ impl HostRows {
 /// The members of a row have the order of its columns.
 fn of_row(
     row: &str,
-    columns: &[Option<FieldColumn>],
+    columns: &mut [Option<FieldColumn>],
     form: &RequestForm,
 ) -> Result<DynamicMessage, CellFault> {
     let Some(members) = json_members::of(row) else {
         return Err(CellFault::Invalid("the host has sent a malformed row".into()));
     };
     let mut values = Vec::new();
-    for (column, (_, json)) in columns.iter().zip(members) {
-        values.extend(column.as_ref().map(|column| (column, column.json_value(json))));
+    for (column, (_, json)) in columns.iter_mut().zip(members) {
+        let Some(column) = column else { continue };
+        column.survey_json(json);
+        values.push((&*column, column.json_value(json)));
     }
     form.read(&values)
 }

@@ -82,7 +82,7 @@ impl JsonLinesFile {
         Ok(names)
     }
 
-    /// Learns how the file's strings write numbers and dates.
+    /// Learns how the file's strings write numbers, dates and bytes.
     fn survey(&mut self) -> Result<(), Failed> {
         self.lines.rewind()?;
         while let Some(text) = self.next_text()? {
@@ -90,11 +90,16 @@ impl JsonLinesFile {
                 if let Some(at) = self.places.get(&name)
                     && let Some(column) = &mut self.columns.fields[*at]
                     && column.reader.of != CellType::Text
-                    && let CellValue::Text(text) = column.json_value(json)
                 {
-                    column.survey(&text);
+                    column.survey_json(json);
+                    if let CellValue::Text(text) = column.json_value(json) {
+                        column.survey(&text);
+                    }
                 }
             }
+        }
+        for column in self.columns.fields.iter().flatten() {
+            self.lines.warnings.extend(column.warning_of_hex());
         }
         Ok(())
     }

@@ -234,6 +234,9 @@ impl Sheet {
         if self.dialect.origin == CellOrigin::Export {
             return;
         }
+        for column in self.columns.iter().flatten() {
+            self.lines.warnings.extend(column.warning_of_hex());
+        }
         for column in self.columns.iter().flatten().filter(|column| column.reader.base64_cells > 0)
         {
             self.lines.warnings.push(format!(

@@ -41,6 +41,7 @@ const PROTO: &str = r#"
     }
     enum Shade { LIGHT = 0; DARK = 1; }
     message Account { int64 number = 1 [(stead.entity_key) = true]; string name = 2; google.protobuf.Timestamp since = 3; }
+    message Blobs { string id = 1 [(stead.entity_key) = true]; repeated bytes all = 2; map<string, Item> named = 3; }
     message Opening { Account account = 1; }
 "#;
 

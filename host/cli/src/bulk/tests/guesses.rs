@@ -241,3 +241,21 @@ fn hexadecimal_without_a_prefix_is_not_decoded_as_base64() {
     }
     items(r#"{"id":"a","data":"AAAA"}"#, &[]).has(&[json!({"id": "a", "data": "AAAA"})]);
 }
+
+#[test]
+fn json_that_may_be_hexadecimal_has_a_warning_at_every_depth() {
+    for (message, file, is_doubtful) in [
+        ("Item", r#"{"id":"a","data":"deadbeef"}"#, true),
+        ("Item", r#"{"id":"a","data":"0x00FF10"}"#, true),
+        ("Item", r#"{"id":"a","data":"\\xdeadbeef"}"#, false),
+        ("Item", r#"{"id":"deadbeef","data":"3q2+7w=="}"#, false),
+        ("Blobs", r#"{"id":"a","all":["aGk=","00ff"]}"#, true),
+        ("Blobs", r#"{"id":"a","named":{"k":{"data":"00ff"}}}"#, true),
+        ("Blobs", r#"{"id":"a","named":{"k":{"name":"00ff"}}}"#, false),
+        ("Blobs", "id,all\na,{00ff}\n", true),
+    ] {
+        let warnings = read(message, file, &[]).warnings;
+        let warns = warnings.iter().any(|warning| warning.contains("if they are hexadecimal"));
+        assert_eq!(warns, is_doubtful, "{file}: {warnings:?}");
+    }
+}
