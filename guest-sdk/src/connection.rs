@@ -4,6 +4,8 @@
 pub(crate) mod fake;
 #[cfg(target_arch = "wasm32")]
 mod imports;
+#[cfg(not(target_arch = "wasm32"))]
+pub(crate) mod lasting;
 mod open;
 
 use std::marker::PhantomData;
@@ -35,8 +37,15 @@ pub enum ConnectionTurn<C> {
 pub struct StreamedMethod<C, R> {
     pub(crate) service: &'static str,
     pub(crate) name: &'static str,
+    #[cfg_attr(target_arch = "wasm32", allow(dead_code, reason = "only the test kit reads it"))]
+    pub(crate) key_fields: FieldPaths,
+    #[cfg_attr(target_arch = "wasm32", allow(dead_code, reason = "only the test kit reads it"))]
+    pub(crate) checked_fields: FieldPaths,
     messages: PhantomData<fn(C) -> R>,
 }
+
+/// Fields of a request, each as the numbers that lead to it.
+pub(crate) type FieldPaths = &'static [&'static [u32]];
 
 /// The connections of one method, whose clients receive `R`.
 ///
@@ -51,7 +60,16 @@ pub struct Connections<R> {
 impl<C, R> StreamedMethod<C, R> {
     /// `service` is the full name of a protobuf service.
     pub const fn new(service: &'static str, name: &'static str) -> Self {
-        Self { service, name, messages: PhantomData }
+        Self { service, name, key_fields: &[], checked_fields: &[], messages: PhantomData }
+    }
+
+    /// For generated code: the fields of the key, and those that the access rule or the limit reads.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_lasting_fields(mut self, key: FieldPaths, checked: FieldPaths) -> Self {
+        self.key_fields = key;
+        self.checked_fields = checked;
+        self
     }
 }
 

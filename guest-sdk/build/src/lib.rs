@@ -29,6 +29,7 @@ mod descriptors;
 mod editions;
 mod exports;
 mod includes;
+mod lasting_fields;
 mod maps;
 mod names;
 mod service;
@@ -175,6 +176,7 @@ impl Config {
                     names: names::types(&pool),
                     streamed_commands: service::streamed_commands(&pool, &exports),
                     connections: service::connections(&pool, &exports),
+                    lasting_fields: lasting_fields::LastingFields::of_all(&pool),
                 }));
         }
         let packages: Vec<_> =

@@ -2,7 +2,7 @@
 //! that calls its methods by name, and the client. The module `workflow` generates the trait of a
 //! workflow.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Write;
 
 use heck::ToUpperCamelCase;
@@ -10,6 +10,7 @@ use prost_build::{Comments, Method, Service, ServiceGenerator};
 use protox::prost_reflect::{DescriptorPool, MethodDescriptor};
 
 use crate::exports::{ExportedAs, Exports};
+use crate::lasting_fields::LastingFields;
 use crate::workflow::{self, Workflows};
 
 pub struct Generator {
@@ -24,6 +25,7 @@ pub struct Generator {
     pub streamed_commands: HashSet<String>,
     /// The full names of the connections of event-sourced and value entities.
     pub connections: HashSet<String>,
+    pub lasting_fields: HashMap<String, LastingFields>,
 }
 
 impl ServiceGenerator for Generator {
@@ -43,7 +45,13 @@ impl ServiceGenerator for Generator {
                 self.described(&service, &full_name, buf);
             }
         }
-        client(&service, &full_name, &self.free_name(&service, "Client"), buf);
+        client(
+            &service,
+            &full_name,
+            &self.free_name(&service, "Client"),
+            &self.lasting_fields,
+            buf,
+        );
         // A guest may well leave out the code of Google's packages.
         if let Some(file) = self.comment_file.take_if(|_| service.package != "google.longrunning") {
             comments(&file, buf);
@@ -250,7 +258,13 @@ fn arm(method: &Method, is_connection: bool) -> String {
 }
 
 /// The client of the service, wherever it is deployed. Only tests can call its methods that stream.
-fn client(service: &Service, full_name: &str, name: &str, buf: &mut String) {
+fn client(
+    service: &Service,
+    full_name: &str,
+    name: &str,
+    lasting_fields: &HashMap<String, LastingFields>,
+    buf: &mut String,
+) {
     let mut methods = String::new();
     let unary = |method: &&Method| !method.client_streaming && !method.server_streaming;
     for method in service.methods.iter().filter(unary) {
@@ -283,11 +297,13 @@ fn client(service: &Service, full_name: &str, name: &str, buf: &mut String) {
     for method in service.methods.iter().filter(|method| method.server_streaming) {
         let Method { name, proto_name, input_type, output_type, .. } = method;
         let constant = name.trim_start_matches("r#").to_uppercase();
+        let lasting = lasting_fields.get(&format!("{full_name}.{proto_name}"));
+        let lasting = lasting.map(LastingFields::code).unwrap_or_default();
         let _ = write!(
             methods,
             r#"    /// The method `{proto_name}`, for `ctx.connections` and `ctx.hand_over`.
     pub const {constant}: ::stead_sdk::StreamedMethod<{input_type}, {output_type}> =
-        ::stead_sdk::StreamedMethod::new({full_name:?}, {proto_name:?});
+        ::stead_sdk::StreamedMethod::new({full_name:?}, {proto_name:?}){lasting};
 "#
         );
     }

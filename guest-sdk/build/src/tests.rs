@@ -37,6 +37,21 @@ fn failure(source: &str) -> String {
 }
 
 #[test]
+fn a_connection_names_the_fields_of_its_key_its_rule_and_its_limit() {
+    let source = r#"syntax = "proto3"; package chat; import "stead/options.proto";
+        message Seat { string room = 1 [(stead.entity_key) = true]; string user = 2; }
+        message Input { Input quoted = 1; Seat seat = 3; string team = 4; }
+        service Rooms {
+          option (stead.service_allow) = {claims: {name: "sub", equals_field: "seat.user"}};
+          rpc Join(stream Input) returns (stream Input) { option (stead.limit) = {rate: "5/s", by: "team"}; }
+        }"#;
+    let (folder, result) = compiled(source, false);
+    result.unwrap();
+    let code = fs::read_to_string(folder.path().join("chat.rs")).unwrap();
+    assert!(code.contains(".with_lasting_fields(&[&[3, 1]], &[&[3, 2], &[4]])"), "{code}");
+}
+
+#[test]
 fn the_options_survive_in_the_descriptors() {
     let (folder, result) = compiled(CART, false);
     result.unwrap();

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 
+use super::lasting::LastingValues;
 use super::open::OpenConnection;
 use crate::call::{CONNECTION, Metadata};
 use crate::rejection::{Code, Rejection};
@@ -34,6 +35,7 @@ pub(crate) struct FakeClient {
     pub error: Option<Code>,
     pub received: Vec<Vec<u8>>,
     pub opening_metadata: Metadata,
+    pub lasting: LastingValues,
     /// Runs the closing turn. Only the scenario knows its type.
     pub closer: Rc<dyn Any>,
 }
@@ -56,6 +58,7 @@ impl FakeClient {
             error: None,
             received: Vec::new(),
             opening_metadata,
+            lasting: LastingValues::default(),
             closer,
         }
     }

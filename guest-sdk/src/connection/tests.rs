@@ -109,6 +109,51 @@ fn a_rejected_opening_and_a_deletion_have_no_closing_turn() {
         .then_disconnected("a", Some(Code::NotFound));
 }
 
+#[derive(Clone, PartialEq, Message)]
+struct Input {
+    #[prost(message, optional, tag = "1")]
+    seat: Option<Seat>,
+    #[prost(string, tag = "2")]
+    user: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Seat {
+    #[prost(uint32, tag = "1")]
+    room: u32,
+    #[prost(uint32, tag = "2")]
+    row: u32,
+}
+
+fn input(room: u32, row: u32, user: &str) -> Input {
+    Input { seat: Some(Seat { room, row }), user: user.into() }
+}
+
+fn echo(_: &Room, ctx: &mut Context<Room>, turn: ConnectionTurn<Input>) -> Outcome<Room, Input> {
+    let ConnectionTurn::Message(message) = turn else { return ctx.send_nothing() };
+    ctx.reply(message)
+}
+
+fn seated() -> Scenario<Room> {
+    let method = StreamedMethod::new("test.Rooms", "Echo").with_lasting_fields(&[&[1, 1]], &[&[2]]);
+    Scenario::<Room>::new("7").when_opened("a", method, echo, input(7, 1, "ada")).and()
+}
+
+#[test]
+fn a_later_message_gets_the_nested_key_and_the_checked_fields_of_the_opening() {
+    seated()
+        .when_sent("a", echo, Input::default())
+        .and()
+        .when_sent("a", echo, input(0, 2, ""))
+        .then_received("a", [input(7, 0, "ada"), input(7, 2, "ada")]);
+}
+
+#[test]
+#[should_panic(expected = "names another entity")]
+fn a_later_message_cannot_name_another_entity() {
+    seated().when_sent("a", echo, input(8, 0, "")).then_disconnected("a", None);
+}
+
 #[test]
 fn a_timer_reaches_the_connections() {
     let service = Service::<Room> {

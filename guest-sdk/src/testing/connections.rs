@@ -8,6 +8,7 @@ use super::clients::{add_client, client, run_closes, turn_invocation};
 use super::schedule::Timed;
 use super::{Scenario, Then, ValueScenario, reencoded, reencoded_reply};
 use crate::connection::fake::ClientPhase;
+use crate::connection::lasting::LastingValues;
 use crate::connection::{ConnectionTurn, StreamedMethod};
 use crate::entity::EventSourced;
 use crate::outcome::Answer;
@@ -35,18 +36,24 @@ macro_rules! connection_methods {
             {
                 add_client(&mut self, id, method.name, handler);
                 let request = reencoded("the request", &request);
+                let opening = request.encode_to_vec();
+                client::<E>(&mut self, id).lasting =
+                    LastingValues::of(&opening, method.key_fields, method.checked_fields);
                 run_turn(self, id, handler, ConnectionTurn::Opened(request))
             }
 
-            /// The client sends a message. Unlike a host, a scenario does not fill in the opening's key fields.
+            /// The client sends a message. As on a host, it gets the opening's key, and the fields that the method's
+            /// access rule and limit read.
             #[track_caller]
             pub fn when_sent<C: Message + Default, R: Message + Default + 'static>(
-                self,
+                mut self,
                 id: &str,
                 handler: Handler<E, ConnectionTurn<C>, R>,
                 message: C,
             ) -> Then<Self, R> {
-                let message = reencoded("the message", &message);
+                let sent = reencoded("the message", &message).encode_to_vec();
+                let filled = client::<E>(&mut self, id).lasting.fill(&sent);
+                let message = C::decode(&*filled).expect("a message of the opening's type");
                 run_turn(self, id, handler, ConnectionTurn::Message(message))
             }
 
