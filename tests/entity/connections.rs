@@ -213,6 +213,30 @@ async fn a_deletion_ends_connections_and_no_close_brings_the_entity_back() {
 }
 
 #[tokio::test]
+async fn a_close_that_deletes_its_entity_drops_only_the_other_closes() {
+    let rooms = RoomNode::new().await;
+    let mut ada = rooms.join("ada").await;
+    drop(rooms.join("deleter").await);
+    assert_eq!(ada.failure().await.code, Code::NotFound);
+    eventually("the counts", || rooms.closes("done") == 1.0 && rooms.closes("dropped") == 1.0)
+        .await;
+}
+
+#[tokio::test]
+async fn a_deletion_just_after_a_move_counts_the_closes_and_tells_the_clients() {
+    let pair = Member::pair().await;
+    let mut ada = pair[0].rooms.join("ada").await;
+    let from = &pair[0].rooms.node;
+    from.journal.owned_shards().close(SHARD, Epoch(1));
+    from.entities.empty_shard(SHARD).await;
+    from.journal.owned_shards().revoke(SHARD, Epoch(1));
+    pair[1].take(2, &pair);
+    pair[1].rooms.node.entities.delete(&room()).await.unwrap();
+    assert_eq!(pair[1].rooms.closes("dropped"), 1.0);
+    assert_eq!(ada.failure().await.code, Code::NotFound);
+}
+
+#[tokio::test]
 async fn a_rejected_close_is_done_and_a_crashed_one_stays_owed_but_unlisted() {
     let rooms = RoomNode::new().await;
     let mut ada = rooms.join("ada").await;

@@ -186,6 +186,10 @@ pub async fn reads_connections_apart_from_timers(mut fixture: impl Fixture) {
     let shards = batch.map(|write| write.fence.shard);
     assert_eq!(store.connected_entities(&shards).await.unwrap(), [a]);
     assert!(store.connected_entities(&[]).await.unwrap().is_empty());
+
+    fixture.commit(&[timed("c", 0, 1, vec![set("x", never, 1)])]).await;
+    let remains = fixture.store().remains(&[Address::new("carts", "c")]).await.unwrap();
+    assert!(remains[0].has_timers, "an expiry and a purge must notice a connection");
 }
 
 pub async fn lists_timers_of_all_entities_in_order(mut fixture: impl Fixture) {

@@ -148,7 +148,8 @@ impl RetentionStore for MemoryStore {
                 first: self.beginning(address).await?.first,
                 receipts_until_ms: expiries.max().unwrap_or(0),
                 has_effects: !self.outbox_of(address, 1).await?.is_empty(),
-                has_timers: !self.timers_of(address, 1).await?.is_empty(),
+                has_timers: !self.timers_of(address, 1).await?.is_empty()
+                    || !self.connections_of(address, "", 1).await?.is_empty(),
                 has_forks: !self.forks_of(address, 1).await?.is_empty(),
                 is_fork: forks
                     .iter()

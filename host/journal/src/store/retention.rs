@@ -117,6 +117,7 @@ pub struct Remains {
     /// From when the sweep can delete its last receipt; 0 if it has none.
     pub receipts_until_ms: u64,
     pub has_effects: bool,
+    /// The rows of connections count too.
     pub has_timers: bool,
     pub has_forks: bool,
     pub is_fork: bool,

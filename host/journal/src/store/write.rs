@@ -34,6 +34,8 @@ pub struct EntityWrite {
     pub ends_timers: bool,
     /// How many of those were still owed, for the account of dropped work. It is not stored.
     pub dropped_timers: u32,
+    /// The same for the closes of connections, whose rows end with the timers.
+    pub dropped_closes: u32,
     /// The last update of a key counts.
     pub tasks: Vec<TaskUpdate>,
     /// The store may drop events before this number, now or later, but never the newest one.
@@ -85,6 +87,7 @@ impl EntityWrite {
             timers: Vec::new(),
             ends_timers: false,
             dropped_timers: 0,
+            dropped_closes: 0,
             tasks: Vec::new(),
             forget_before: None,
             workflow: None,

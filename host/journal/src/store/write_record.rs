@@ -25,6 +25,7 @@ impl EntityWrite {
             tasks,
             forget_before,
             dropped_timers: _,
+            dropped_closes: _,
             snapshot: _,
             receipt: _,
             result_of: _,

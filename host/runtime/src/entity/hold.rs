@@ -100,6 +100,11 @@ impl HeldEntity {
 
     /// Returns the number of the write's last event, once it is durable. The next command loads the entity again.
     pub(crate) async fn store(&self, write: EntityWrite) -> Result<Seq, CallError> {
+        // After a move, the listeners may not have arrived yet. A hub keeps the reason of the end for them.
+        if write.dropped_closes > 0 && !self.runner.owned_shards.is_alone() {
+            let loaded = Box::pin(self.runner.activator.hubs.load(&self.address, self.fence)).await;
+            loaded.map_err(unreadable)?;
+        }
         let head = write.head();
         self.runner.count_deletion(&write);
         let ended_timers = EndedTimers::of(&write);

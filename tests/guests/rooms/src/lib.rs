@@ -61,6 +61,10 @@ trait AnyRoom: Sized + 'static {
                 if name == "refuser" {
                     reject!(FailedPrecondition, "as its name says");
                 }
+                if name == "deleter" {
+                    ctx.delete();
+                    return ctx.send_nothing();
+                }
                 if name == "claimant" {
                     let caller = ctx.caller().unwrap_or_default().to_owned();
                     self.note(ctx, format!("claimed {caller}"));

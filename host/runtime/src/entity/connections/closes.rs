@@ -10,7 +10,6 @@ use crate::entity::connections::switchboard::OwedClose;
 use crate::entity::entities::Entities;
 use crate::entity::store_errors::unreadable;
 use crate::request::{CallError, ConnectionTurn, Request};
-use stead_common::account::DropReason;
 use stead_common::{Address, FailureOrigin, clock};
 use stead_wasm::connection_calls::{ConnectionId, EntityConnection};
 
@@ -59,7 +58,7 @@ impl Entities {
             if is_done {
                 hub.with_board(|board| board.close_done(&id));
                 if end == CloseEnd::Undeployed {
-                    hub.note_dropped_closes(DropReason::Operator, 1);
+                    hub.note_undeployed_close();
                 } else {
                     count_closes(metrics, "done", 1);
                 }

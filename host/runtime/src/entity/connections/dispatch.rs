@@ -16,12 +16,19 @@ pub(crate) struct ConnectionDispatch {
     pub(crate) calls: Vec<ConnectionCall>,
     /// The entity is gone, and all its connections end with this.
     pub(crate) ending: Option<Status>,
-    pub(crate) is_erasure: bool,
     /// Counts the messages until every listener has them.
     pub(crate) room: Option<Arc<FairReservation>>,
 }
 
 impl ConnectionDispatch {
+    /// A deletion counts the stored rows, which do not show its own opening or close.
+    pub(crate) fn correct_dropped_closes(&self, write: &mut EntityWrite) {
+        if write.is_deletion() {
+            let opened = write.dropped_closes + u32::from(self.joined.is_some());
+            write.dropped_closes = opened.saturating_sub(self.closed.is_some().into());
+        }
+    }
+
     /// Completes the dispatch of a write that may delete its entity.
     #[inline]
     pub(crate) fn with_ending(
@@ -32,7 +39,6 @@ impl ConnectionDispatch {
             return dispatch;
         }
         let reason = write.events.last().and_then(ending::reason);
-        let is_erasure = matches!(reason, Some(Reason::Erased));
         let fate = match reason {
             Some(Reason::Deleted) | None => "the entity was deleted",
             Some(Reason::Expired) => "the entity has expired",
@@ -40,7 +46,6 @@ impl ConnectionDispatch {
         };
         let mut dispatch = dispatch.unwrap_or_default();
         dispatch.ending = Some(Status::not_found(fate));
-        dispatch.is_erasure = is_erasure;
         Some(dispatch)
     }
 }

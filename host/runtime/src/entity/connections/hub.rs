@@ -152,19 +152,12 @@ impl Hub {
         self.is_owned() && self.node.owned_shards.lease_holds()
     }
 
-    pub(super) fn note_dropped_closes(&self, reason: DropReason, count: usize) {
-        if count == 0 {
-            return;
-        }
+    pub(super) fn note_undeployed_close(&self) {
         let metrics = &self.node.metrics;
-        count_closes(metrics, "dropped", count);
-        let entity = self.address.to_string();
-        let owner =
-            if reason == DropReason::Erasure { self.address.journal.as_str() } else { &entity };
-        note_dropped(
-            metrics,
-            DroppedWork { work: OwedWork::Close, reason, count: count as u64, owner },
-        );
+        count_closes(metrics, "dropped", 1);
+        let owner = &self.address.to_string();
+        let reason = DropReason::Operator;
+        note_dropped(metrics, DroppedWork { work: OwedWork::Close, reason, count: 1, owner });
     }
 
     async fn follow_commits(self: Arc<Self>) {
@@ -188,13 +181,7 @@ impl Hub {
         {
             match outcome {
                 Ok(()) if matches!(proof, TurnProof::Stored(_)) || self.is_leased() => {
-                    let reason = if dispatch.is_erasure {
-                        DropReason::Erasure
-                    } else {
-                        DropReason::Deletion
-                    };
-                    let dropped = state.board.dispatch(*dispatch, clock::now());
-                    self.note_dropped_closes(reason, dropped);
+                    state.board.dispatch(*dispatch, clock::now());
                 }
                 // The command may count, but its messages may not leave.
                 Ok(()) | Err(AppendError::Unknown { .. }) => state.board.drop_all_listeners(),
@@ -233,7 +220,7 @@ impl Drop for WaitingListener<'_> {
     }
 }
 
-pub(super) fn count_closes(metrics: &Metrics, result: &'static str, count: usize) {
+pub(crate) fn count_closes(metrics: &Metrics, result: &'static str, count: usize) {
     if count > 0 {
         metrics.connection_closes.get_or_create(&ResultLabels { result }).inc_by(count as u64);
     }

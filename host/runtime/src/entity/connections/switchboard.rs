@@ -108,9 +108,8 @@ impl Switchboard {
         self.queues.values().all(|queue| queue.knows_of_move)
     }
 
-    /// Returns the number of closes that the entity will not get, because it has ended.
-    pub(super) fn dispatch(&mut self, dispatch: ConnectionDispatch, now: Instant) -> usize {
-        let ConnectionDispatch { joined, closed, calls, ending, room, .. } = dispatch;
+    pub(super) fn dispatch(&mut self, dispatch: ConnectionDispatch, now: Instant) {
+        let ConnectionDispatch { joined, closed, calls, ending, room } = dispatch;
         if let Some((id, connection)) = joined {
             let listener = connection.listener;
             self.queue(listener, now).push(Kind::Joined(id.to_string()), None);
@@ -142,9 +141,11 @@ impl Switchboard {
             }
         }
         self.drop_listeners(|_, queue| queue.bytes > limits::LISTENER_BEHIND_BYTES_MAX);
-        let Some(status) = ending else { return 0 };
-        self.tell_all(&ended(None, status), None);
-        std::mem::take(&mut self.open).len() + std::mem::take(&mut self.owed).len()
+        if let Some(status) = ending {
+            self.tell_all(&ended(None, status), None);
+            self.open = HashMap::new();
+            self.owed.clear();
+        }
     }
 
     /// Returns the position at which the listener begins.

@@ -1,8 +1,11 @@
-//! Accounts for the timers that a deletion, an expiry or an erasure cancels.
+//! Accounts for the timers that a deletion, an expiry or an erasure cancels, and for the closes of connections, whose
+//! rows are among those of timers.
 //!
 //! A commit does not report which rows it has deleted. So they are read before it, while the entity runs no turn.
 
 use crate::entity::actor::TurnGuard;
+use crate::entity::connections::hub::count_closes;
+use crate::entity::connections::roster::Roster;
 use crate::entity::runner::Runner;
 use crate::entity::store_errors::unreadable;
 use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
@@ -11,18 +14,21 @@ use stead_common::{Address, Status};
 use stead_journal::{Commit, EntityWrite, Journal};
 use stead_registry::kind::ending::{self, Reason};
 
-/// The timers that one write drops.
+/// The timers and closes that one write drops.
 pub(crate) struct EndedTimers {
     address: Address,
     reason: DropReason,
-    count: u64,
+    timers: u32,
+    closes: u32,
 }
 
 impl EndedTimers {
     /// Notes their number in the write, unless the command itself cancels or replaces them. The entity's earlier writes
     /// must have ended.
     pub(crate) async fn read(journal: &Journal, write: &mut EntityWrite) -> Result<(), Status> {
-        let rows = journal.timers_of(&write.address, usize::MAX >> 1).await;
+        let timers = journal.timers_of(&write.address, usize::MAX >> 1);
+        let (rows, roster) = tokio::join!(timers, Roster::read(journal, &write.address));
+        write.dropped_closes = roster.map_err(unreadable)?.table().len() as u32;
         let mut rows = rows.map_err(unreadable)?;
         rows.retain(|row| write.timers.iter().all(|update| update.name != row.name));
         write.dropped_timers = rows.len() as u32;
@@ -31,7 +37,7 @@ impl EndedTimers {
 
     #[inline]
     pub(crate) fn of(write: &EntityWrite) -> Option<Self> {
-        if write.dropped_timers == 0 {
+        if write.dropped_timers == 0 && write.dropped_closes == 0 {
             return None;
         }
         let reason = match write.events.last().and_then(ending::reason) {
@@ -39,14 +45,22 @@ impl EndedTimers {
             Some(Reason::Deleted | Reason::Expired) | None => DropReason::Deletion,
         };
         let address = write.address.clone();
-        Some(Self { address, reason, count: write.dropped_timers.into() })
+        Some(Self { address, reason, timers: write.dropped_timers, closes: write.dropped_closes })
     }
 
     pub(crate) fn note(self, metrics: &Metrics) {
-        let Self { address, reason, count } = self;
+        let Self { address, reason, timers, closes } = self;
         let entity = address.to_string();
         let owner = if reason == DropReason::Erasure { address.journal.as_str() } else { &entity };
-        account::note_dropped(metrics, DroppedWork { work: OwedWork::Timer, reason, count, owner });
+        for (work, count) in [(OwedWork::Timer, timers), (OwedWork::Close, closes)] {
+            if count > 0 {
+                account::note_dropped(
+                    metrics,
+                    DroppedWork { work, reason, count: count.into(), owner },
+                );
+            }
+        }
+        count_closes(metrics, "dropped", closes as usize);
     }
 
     pub(super) fn note_after(self, commit: Commit, metrics: Metrics) {

@@ -38,7 +38,10 @@ impl Runner {
 
     /// Queues a write of the entity, whether it has an instance or not.
     pub(super) fn append(&self, guard: &TurnGuard, change: EntityChange) -> QueuedWrite {
-        let EntityChange { write, answer, synchronous, dispatch, .. } = change;
+        let EntityChange { mut write, answer, synchronous, dispatch, .. } = change;
+        if let Some(dispatch) = &dispatch {
+            dispatch.correct_dropped_closes(&mut write);
+        }
         let dispatch = ConnectionDispatch::with_ending(dispatch, &write);
         let fence = write.fence;
         let keeps_pace = self.note_endings(&write);

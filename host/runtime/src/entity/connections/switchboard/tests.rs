@@ -96,18 +96,6 @@ fn a_listener_that_waits_is_present_but_one_that_falls_behind_is_dropped() {
 }
 
 #[test]
-fn a_close_that_deletes_its_entity_drops_only_the_other_closes() {
-    let mut board = inherited();
-    board.drop_all_listeners();
-    let dispatch = ConnectionDispatch {
-        closed: Some("a".into()),
-        ending: Some(Status::not_found("deleted")),
-        ..Default::default()
-    };
-    assert_eq!(board.dispatch(dispatch, clock::now()), 1);
-}
-
-#[test]
 fn a_close_that_fails_waits_and_holds_up_no_other() {
     let mut board = inherited();
     board.drop_all_listeners();
