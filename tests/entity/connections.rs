@@ -181,7 +181,54 @@ async fn a_slow_reader_is_disconnected_and_delays_nobody() {
         rooms.shout(&text).await;
         assert_eq!(ada.hear().await.len(), text.len());
     }
+    pass(limits::CONNECTION_BURST_MAX).await;
+    rooms.shout("last").await;
+    assert_eq!(ada.hear().await, "last");
     rooms.until_names(&["ada"]).await;
+    assert!(slow.failure().await.message.contains("too slowly"));
+}
+
+#[tokio::test]
+async fn a_reader_may_catch_up_with_each_burst() {
+    let rooms = RoomNode::new().await;
+    let mut ada = rooms.join("ada").await;
+    let count = limits::CONNECTION_UNREAD_MAX / 2 + 1;
+    for _ in 0..2 {
+        for text in ["first", "second"] {
+            rooms.order(json!({"order": "shout", "text": text, "count": count})).await.unwrap();
+        }
+        // An opening ends when the messages before it are in the inboxes.
+        drop(rooms.join("bob").await);
+        for text in ["first", "second"] {
+            for _ in 0..count {
+                assert_eq!(ada.hear().await, text);
+            }
+        }
+        pass(limits::CONNECTION_BURST_MAX).await;
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_floods_a_room_is_slowed_and_ends_only_the_connections_that_do_not_read() {
+    let rooms = RoomNode::new().await;
+    let mut ada = rooms.join("ada").await;
+    let mut slow = rooms.join("slow").await;
+    let text = "x".repeat(64 << 10);
+    let count = 60;
+    let commands = 2 * limits::LISTENER_BEHIND_BYTES_MAX / (count * text.len());
+    let sender = ada.sender.clone();
+    let message =
+        rooms.request("Join", json!({"order": "shout", "text": text, "count": count})).payload;
+    let flood = tokio::spawn(async move {
+        for _ in 0..commands {
+            assert!(sender.send(message.clone()).await);
+            tokio::task::yield_now().await;
+        }
+    });
+    for _ in 0..commands * count {
+        assert_eq!(ada.hear().await.len(), text.len());
+    }
+    flood.await.unwrap();
     assert!(slow.failure().await.message.contains("too slowly"));
 }
 

@@ -43,7 +43,7 @@ pub struct Member {
 
 pub struct Client {
     node: Arc<TestNode>,
-    sender: ConnectionSender,
+    pub sender: ConnectionSender,
     receiver: ConnectionReceiver,
 }
 

@@ -13,12 +13,15 @@ pub const CONNECTIONS_READ_MAX: usize = 256;
 /// What a connection in a list, or a message in a queue, takes beside its data.
 pub const CONNECTION_ENTRY_BYTES: usize = 256;
 
-/// A client that is so far behind is disconnected.
+/// A client that is so far behind is disconnected, unless it catches up with a burst.
 pub const CONNECTION_UNREAD_MAX: usize = 16_384;
 pub const CONNECTION_UNREAD_BYTES_MAX: usize = 8 * MIB;
 /// The same while the node has no room for further messages.
 pub const CONNECTION_UNREAD_CROWDED_BYTES_MAX: usize = 32 * KIB;
-/// When a service has less room than this, its clients that have been beyond that bound for so long are disconnected.
+/// An entity sends faster than any client reads. So while the node has room, a client may be further behind for a moment.
+pub const CONNECTION_BURST_BYTES_MAX: usize = 64 * MIB;
+pub const CONNECTION_BURST_MAX: Duration = Duration::from_secs(5);
+/// When a service has less room than this, its clients that have been beyond the crowded bound for so long are disconnected.
 pub const CONNECTION_SPARE_BYTES_MIN: usize = 64 * MIB;
 pub const CONNECTION_BEHIND_CROWDED_MAX: Duration = Duration::from_secs(1);
 /// How often a node looks for such clients at most.
@@ -29,7 +32,7 @@ pub const CONNECTION_IDLE_SLOTS_MAX: usize = 16;
 /// Messages of a node's entities that wait for their commit, or for the nodes of their connections.
 pub const NOTICES_BYTES_MAX: usize = 512 * MIB;
 /// Those of one entity for one node. Beyond this, that node's connections to the entity end.
-pub const LISTENER_BEHIND_BYTES_MAX: usize = 32 * MIB;
+pub const LISTENER_BEHIND_BYTES_MAX: usize = CONNECTION_BURST_BYTES_MAX;
 /// A response to a listener ends with the message that reaches this.
 pub const LISTENER_BATCH_BYTES: usize = MIB;
 /// An entity gets the closes of a node that has not listened for so long.

@@ -143,6 +143,7 @@ impl ConnectionSender {
     pub fn send(&self, message: Bytes) -> BoxFuture<'static, bool> {
         let Self { caller, listener } = self.clone();
         Box::pin(async move {
+            listener.keep_pace().await;
             if !listener.is_open(&caller.id) {
                 return false;
             }

@@ -7,9 +7,9 @@ use std::task::{Context, Poll, Waker};
 use parking_lot::Mutex;
 
 use crate::limits;
-use crate::live_query::answer::LiveAnswer;
+use crate::live_query::answer::{AnswerRoom, LiveAnswer};
 use stead_common::clock::{self, Instant};
-use stead_common::{Code, Status};
+use stead_common::{Code, FairReservation, Status};
 
 #[derive(Default)]
 pub(super) struct ConnectionInbox(Mutex<State>);
@@ -20,10 +20,20 @@ struct State {
     bytes: usize,
     /// Since when it has held more than a crowded node allows.
     behind_since: Option<Instant>,
+    burst: Option<Box<InboxBurst>>,
     /// It comes behind the messages. Its code may be OK.
     end: Option<Box<Status>>,
     was_evicted: bool,
     reader: Option<Waker>,
+}
+
+/// Lets an inbox exceed its usual limits for a moment.
+#[derive(Default)]
+struct InboxBurst {
+    /// None if the inbox was within the limits at the last message.
+    since: Option<Instant>,
+    /// Counts the growth of the queue until it is empty. The messages are counted already.
+    slots: Vec<FairReservation>,
 }
 
 /// The client is too far behind. Its unread messages were dropped, so the connection must end.
@@ -36,11 +46,15 @@ impl ConnectionInbox {
         &self,
         message: &Arc<LiveAnswer>,
         unread_bytes_max: usize,
+        room: &AnswerRoom,
     ) -> Result<Option<Waker>, ReaderTooSlow> {
         let mut state = self.0.lock();
         let is_full =
             state.unread.len() >= limits::CONNECTION_UNREAD_MAX || state.bytes > unread_bytes_max;
-        if is_full || state.was_evicted {
+        if !is_full && let Some(burst) = &mut state.burst {
+            burst.since = None;
+        }
+        if state.was_evicted || is_full && !state.extend_burst(room) {
             state.drop_unread();
             return Err(ReaderTooSlow);
         }
@@ -94,6 +108,7 @@ impl ConnectionInbox {
             Some(end) => Poll::Ready(Err(end.clone())),
             None => {
                 state.unread.shrink_to(limits::CONNECTION_IDLE_SLOTS_MAX);
+                state.burst = None;
                 state.reader = Some(cx.waker().clone());
                 Poll::Pending
             }
@@ -102,10 +117,30 @@ impl ConnectionInbox {
 }
 
 impl State {
+    /// Returns whether a full inbox may take one more message.
+    fn extend_burst(&mut self, room: &AnswerRoom) -> bool {
+        let now = clock::now();
+        let burst = self.burst.get_or_insert_default();
+        let is_overdue = now >= *burst.since.get_or_insert(now) + limits::CONNECTION_BURST_MAX;
+        let is_crowded = !room.budget.has_room(&room.service, limits::CONNECTION_SPARE_BYTES_MIN);
+        if is_overdue || is_crowded || self.bytes > limits::CONNECTION_BURST_BYTES_MAX {
+            return false;
+        }
+        if self.unread.len() == self.unread.capacity() {
+            let growth_bytes = self.unread.len() * size_of::<Arc<LiveAnswer>>();
+            let Some(slots) = room.budget.reserve(&room.service, growth_bytes) else {
+                return false;
+            };
+            burst.slots.push(slots);
+        }
+        true
+    }
+
     fn drop_unread(&mut self) {
         self.unread = VecDeque::new();
         self.bytes = 0;
         self.was_evicted = true;
+        self.burst = None;
         self.behind_since = None;
         self.end = Some(Box::new(Status::from(ReaderTooSlow)));
         if let Some(reader) = self.reader.take() {

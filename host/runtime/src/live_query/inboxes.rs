@@ -87,15 +87,15 @@ mod tests {
         let slowest = inboxes.add("slowest".into(), room.service.clone());
         let other = inboxes.add("other".into(), room.service.clone());
         let start = clock::now();
-        slowest.push(&message(spare / 2), usize::MAX).unwrap();
-        other.push(&message(MIB), usize::MAX).unwrap();
+        slowest.push(&message(spare / 2), usize::MAX, &room).unwrap();
+        other.push(&message(MIB), usize::MAX, &room).unwrap();
 
         inboxes.make_room(&room, start);
         assert_eq!(room.budget.taken(), spare / 2 + MIB, "both may still catch up");
         inboxes.make_room(&room, clock::now() + limits::CONNECTION_BEHIND_CROWDED_MAX);
         assert_eq!(room.budget.taken(), MIB);
 
-        assert!(slowest.push(&message(1), usize::MAX).is_err());
+        assert!(slowest.push(&message(1), usize::MAX, &room).is_err());
         slowest.end(Status::new(Code::Ok, ""));
         let mut cx = Context::from_waker(Waker::noop());
         let end = slowest.poll_next(&mut cx);

@@ -13,7 +13,7 @@ use stead_proto::peer::v1::{Heard, Listen, Notice};
 use tokio::sync::{Notify, SetOnce, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::entity::connections::switchboard::NoticesLost;
+use crate::entity::connections::switchboard::{NoticesLost, is_full_batch};
 use crate::limits;
 use crate::live_query::answer::{AnswerRoom, LiveAnswer};
 use crate::live_query::connection_caller::ConnectionCaller;
@@ -46,6 +46,7 @@ pub(super) struct EntityListener {
     room: AnswerRoom,
     state: Mutex<State>,
     someone_left: Notify,
+    caught_up: Notify,
 }
 
 #[derive(Default)]
@@ -53,6 +54,8 @@ struct State {
     connections: HashMap<ConnectionId, HeldConnection>,
     /// The connections of which the owner has still to learn that they are given up.
     left: Vec<String>,
+    /// It works on a full batch, so the owner probably has more.
+    is_behind: bool,
     has_ended: bool,
 }
 
@@ -97,6 +100,7 @@ impl EntityListener {
             arrived: SetOnce::new(),
             state: Mutex::default(),
             someone_left: Notify::new(),
+            caught_up: Notify::new(),
         }
     }
 
@@ -125,6 +129,11 @@ impl EntityListener {
         self.state.lock().connections.get(id).is_some_and(|held| held.failure.is_none())
     }
 
+    /// Keeps a client from sending faster than this node passes the entity's messages on. It waits for no reader.
+    pub(super) async fn keep_pace(&self) {
+        wait_until(&self.caught_up, || !self.state.lock().is_behind).await;
+    }
+
     /// The client has gone away.
     pub(super) fn leave(&self, id: &str) {
         self.give_up(&mut self.state.lock(), id, Status::new(Code::Ok, ""), "left");
@@ -147,6 +156,7 @@ impl EntityListener {
             followed = self.follow() => followed.err(),
         };
         self.end_all(failure.unwrap_or_else(|| NoticesLost.into()));
+        self.set_behind(false);
         // If this fails, the owner notices the listener's absence.
         let farewell = self.request(Step::Farewell(()));
         let _ = Box::pin(self.context.router.listen_at_owner(&self.address, &farewell)).await;
@@ -162,6 +172,7 @@ impl EntityListener {
             let _ = self.arrived.set(Ok(()));
             arrival = loop {
                 let position = heard.position.ok_or(NoticesLost)?;
+                self.set_behind(is_full_batch(&heard.notices));
                 let woken = self.deliver(heard.notices).await;
                 if self.end_if_unused() {
                     return Ok(());
@@ -170,8 +181,16 @@ impl EntityListener {
                     break self.arrival_after(position.epoch);
                 }
                 rest_after(woken).await;
+                self.set_behind(false);
                 heard = self.next_notices(node, position).await?;
             };
+        }
+    }
+
+    fn set_behind(&self, is_behind: bool) {
+        let was_behind = std::mem::replace(&mut self.state.lock().is_behind, is_behind);
+        if was_behind && !is_behind {
+            self.caught_up.notify_waiters();
         }
     }
 
@@ -281,7 +300,9 @@ impl EntityListener {
         let mut count = 0;
         let mut push = |held: &HeldConnection| {
             let pushed = match &message {
-                Ok(message) => held.inbox.push(message, unread_bytes_max).map_err(Status::from),
+                Ok(message) => {
+                    held.inbox.push(message, unread_bytes_max, &self.room).map_err(Status::from)
+                }
                 Err(no_room) => Err(no_room.clone()),
             };
             match pushed {

@@ -339,6 +339,11 @@ impl NoticeQueue {
     }
 }
 
+pub(crate) fn is_full_batch(notices: &[Notice]) -> bool {
+    let kinds = notices.iter().filter_map(|notice| notice.kind.as_ref());
+    kinds.map(memory_bytes).sum::<usize>() >= limits::LISTENER_BATCH_BYTES
+}
+
 fn ended(connection: Option<String>, status: Status) -> Kind {
     Kind::Ended(Ended { connection, code: status.code.number(), reason: status.message })
 }
