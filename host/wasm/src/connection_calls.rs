@@ -62,6 +62,8 @@ pub struct ConnectionCalls {
     pub changed: ConnectionTable,
     /// If there is one, calls are missing, and the command must fail.
     pub excess: Option<ConnectionExcess>,
+    /// The command has been warned of an id that no connection can have.
+    pub(crate) has_wrong_id: bool,
     count: usize,
     bytes: usize,
 }
@@ -186,6 +188,16 @@ impl ConnectionCalls {
         }
         self.excess.is_none()
     }
+}
+
+/// `number` orders the ids of one millisecond.
+pub fn connection_id(opened_ms: u64, number: u16, random: u64) -> ConnectionId {
+    format!("{opened_ms:012x}{number:04x}{random:016x}").into()
+}
+
+/// Closed connections leave no trace, so only the form tells their ids from other text.
+pub(crate) fn may_be_connection_id(text: &str) -> bool {
+    text.len() == 32 && text.starts_with('0') && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 #[cfg(test)]

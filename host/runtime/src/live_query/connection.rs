@@ -22,6 +22,7 @@ use crate::request::{ConnectionTurn, Request};
 use crate::router::Router;
 use stead_common::telemetry::Gauged;
 use stead_common::{Address, FairBudget, FairReservation, Status, backoff, clock};
+use stead_wasm::connection_calls::connection_id;
 
 /// The way from the client to the entity. The connection stays open without it.
 #[derive(Clone)]
@@ -63,8 +64,8 @@ impl HeldConnections {
         checks_tokens: bool,
     ) -> Result<(ConnectionSender, ConnectionReceiver), Status> {
         let number = self.opened.fetch_add(1, Ordering::Relaxed);
-        let id = format!("{:012x}{number:04x}{:016x}", clock::unix_ms(), unrelated_random());
-        let caller = Arc::new(ConnectionCaller::new(id.into(), &request, checks_tokens)?);
+        let id = connection_id(clock::unix_ms(), number, unrelated_random());
+        let caller = Arc::new(ConnectionCaller::new(id, &request, checks_tokens)?);
         let Some(_reservation) = self.callers.reserve(&caller.service, 1) else {
             return Err(Status::resource_exhausted(format!(
                 "this node has as many connections and live calls of {} as it may; try again later",

@@ -112,6 +112,8 @@ trait AnyRoom: Sized + 'static {
                 self.note(ctx, input.text);
             }
             "tell" => room.send(&id_of(&room, &input.to)?, &output),
+            "tell-id" => room.send(&input.to, &output),
+            "except-id" => room.broadcast_except(&[&input.to], &output),
             "rename" => room.attach(&id_of(&room, &input.to)?, &input.text),
             "close" => room.close(&id_of(&room, &input.to)?),
             "kick" => {
