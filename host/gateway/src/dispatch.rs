@@ -23,7 +23,7 @@ use crate::{
     answer_metadata, connect, error, grpc, http_json, own_credentials, pages, socket, stream, web,
     write_tokens,
 };
-use stead_common::{Status, clock};
+use stead_common::Status;
 
 /// Answers any request. The future is dropped when the client disconnects.
 ///
@@ -152,31 +152,11 @@ async fn unary(
     }
     let protocol = Protocol::of(head.content_type);
     let is_connect = head.connect_version.is_some();
-    let scheme = edge.options.scheme();
-    let span = match edge.options.traces {
-        true => EdgeSpan::begin(parts, scheme, protocol, is_connect, &mut head.metadata),
-        false => EdgeSpan::default(),
-    };
-    let bodies = edge.bodies.of(remote.client_address(&parts.headers));
-    let mut exchange = Exchange {
-        backend: &*edge.backend,
-        routes,
-        remote,
-        parts,
-        scheme,
-        connection,
-        head,
-        request_id,
-        span,
-        arrived: clock::now(),
-        body_read_timeout: edge.options.body_read_timeout,
-        bodies,
-        held: bodies.reserve(),
-        conversions: &edge.conversions,
-        converting: None,
-        answer_metadata: None,
-        writes: None,
-    };
+    let mut exchange = Exchange::new(edge, routes, parts, connection, remote, head, request_id);
+    if edge.options.traces {
+        let metadata = &mut exchange.head.metadata;
+        exchange.span = EdgeSpan::begin(parts, exchange.scheme, protocol, is_connect, metadata);
+    }
     let mut response = match socket::is_asked(parts) {
         true => Box::pin(socket::serve(&mut exchange, edge.backend.clone())).await,
         false => answered_by(&mut exchange, protocol, body).await,

@@ -15,6 +15,7 @@ use tokio::sync::SemaphorePermit;
 use crate::backend::{Backend, CallContext};
 use crate::connections::ConnectionNumber;
 use crate::conversions::Conversions;
+use crate::edge::Edge;
 use crate::edge_span::EdgeSpan;
 use crate::head::Head;
 use crate::incoming::RequestContent;
@@ -63,7 +64,40 @@ fn changes_revision(endpoint: &Endpoint) -> bool {
         && matches!(&*endpoint.method, "Deploy" | "RollBack" | "TakeCanaryStep")
 }
 
-impl Exchange<'_> {
+impl<'a> Exchange<'a> {
+    /// It has no span yet.
+    #[inline]
+    pub fn new(
+        edge: &'a Edge,
+        routes: &'a Routes,
+        parts: &'a Parts,
+        connection: ConnectionNumber,
+        remote: &'a RemoteEnd,
+        head: Head<'a>,
+        request_id: Arc<str>,
+    ) -> Self {
+        let bodies = edge.bodies.of(remote.client_address(&parts.headers));
+        Self {
+            backend: &*edge.backend,
+            routes,
+            remote,
+            parts,
+            scheme: edge.options.scheme(),
+            connection,
+            head,
+            request_id,
+            span: EdgeSpan::default(),
+            arrived: clock::now(),
+            body_read_timeout: edge.options.body_read_timeout,
+            bodies,
+            held: bodies.reserve(),
+            conversions: &edge.conversions,
+            converting: None,
+            answer_metadata: None,
+            writes: None,
+        }
+    }
+
     /// Behind a trusted proxy, it is that of the proxy's client.
     pub fn client_address(&self) -> IpAddr {
         self.remote.client_address(&self.parts.headers)

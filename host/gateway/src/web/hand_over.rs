@@ -12,7 +12,6 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response};
 use crate::body::Body;
 use crate::connections::ConnectionNumber;
 use crate::edge::Edge;
-use crate::edge_span::EdgeSpan;
 use crate::exchange::Exchange;
 use crate::head::Head;
 use crate::pages::{self, SiteSender};
@@ -21,7 +20,7 @@ use crate::remote::RemoteEnd;
 use crate::route::{Callee, Endpoint, Routes, is_http_body};
 use crate::stream::connection::{expired, time_to_expiry};
 use crate::{answer_metadata, error, limits, socket, stream};
-use stead_common::{Status, clock};
+use stead_common::Status;
 use stead_runtime::action::HandOver;
 
 /// The request of a client whose handler has responded.
@@ -88,26 +87,9 @@ impl HandedClient<'_> {
             }
             timeout_ms = Some(left.min(limits::STREAM_DEADLINE_MAX).as_millis().to_string());
         }
-        let bodies = edge.bodies.of(remote.client_address(&parts.headers));
-        let mut exchange = Exchange {
-            backend: &*edge.backend,
-            routes,
-            remote,
-            parts,
-            scheme: edge.options.scheme(),
-            connection,
-            head: Head { metadata, connect_timeout_ms: timeout_ms.as_deref(), ..Head::default() },
-            request_id: request_id.clone(),
-            span: EdgeSpan::default(),
-            arrived: clock::now(),
-            body_read_timeout: edge.options.body_read_timeout,
-            bodies,
-            held: bodies.reserve(),
-            conversions: &edge.conversions,
-            converting: None,
-            answer_metadata: None,
-            writes: None,
-        };
+        let head = Head { metadata, connect_timeout_ms: timeout_ms.as_deref(), ..Head::default() };
+        let mut exchange =
+            Exchange::new(edge, routes, parts, connection, remote, head, request_id.clone());
         let mut response = if socket::is_asked(parts) {
             let handed = Some((Arc::new(endpoint), payload));
             socket::accept(&mut exchange, edge.backend.clone(), handed)?
