@@ -21,7 +21,7 @@ use crate::client_rates::ClientRates;
 use crate::limits;
 use crate::stream::format::StreamFormat;
 use stead_common::clock::{self, Instant};
-use stead_common::{CLAIM, Status};
+use stead_common::{CLAIM, Status, text};
 use stead_registry::{Method, Registry};
 use stead_runtime::action::Input;
 use stead_runtime::live_query::{ConnectionReceiver, ConnectionSender, LiveAnswer, LiveQueries};
@@ -92,7 +92,7 @@ struct ConnectionLifetime {
 impl EntityConnector {
     pub async fn open(self, request: Request) -> Result<ClientConnection, Status> {
         let Self { live_queries, registry, rates, address, checks_tokens } = self;
-        let lifetime = ConnectionLifetime::of(&request);
+        let lifetime = ConnectionLifetime::of(&request)?;
         lifetime.map_or(Ok(()), ConnectionLifetime::check)?;
         let method = DeployedMethod { registry, generation: None, method: request.method.clone() };
         let metadata = request.metadata.iter();
@@ -197,13 +197,13 @@ impl DeployedMethod {
 }
 
 impl ConnectionLifetime {
-    fn of(request: &Request) -> Option<Self> {
+    fn of(request: &Request) -> Result<Option<Self>, Status> {
         let expiry =
-            time_to_expiry(&request.metadata).and_then(|left| clock::now().checked_add(left));
+            time_to_expiry(&request.metadata)?.and_then(|left| clock::now().checked_add(left));
         let of_token = expiry.map(|until| Self { until, is_of_token: true });
         let of_caller =
             request.has_timeout.then_some(Self { until: request.deadline, is_of_token: false });
-        of_token.into_iter().chain(of_caller).min_by_key(|lifetime| lifetime.until)
+        Ok(of_token.into_iter().chain(of_caller).min_by_key(|lifetime| lifetime.until))
     }
 
     fn check(self) -> Result<(), Status> {
@@ -212,7 +212,9 @@ impl ConnectionLifetime {
 
     fn status(self) -> Status {
         if self.is_of_token {
-            return expired();
+            return Status::unauthenticated(
+                "the token or login has expired; renew it and connect again",
+            );
         }
         Status::deadline_exceeded("the deadline of the connection has passed")
     }
@@ -247,20 +249,27 @@ pub async fn open(
     })))
 }
 
-/// How long the caller's claims hold, by the claim `exp`.
-pub fn time_to_expiry(metadata: &[(String, String)]) -> Option<Duration> {
-    let (_, end) = metadata.iter().find(|(name, _)| name.strip_prefix(CLAIM) == Some("exp"))?;
-    // A claim that is no number has expired, or a mistake would make a login endless.
-    let end: f64 = end.parse().unwrap_or_default();
+/// How long the caller's claims hold, by the claim `exp`. Fails if they hold no longer.
+pub fn time_to_expiry(metadata: &[(String, String)]) -> Result<Option<Duration>, Status> {
+    let claim = metadata.iter().find(|(name, _)| name.strip_prefix(CLAIM) == Some("exp"));
+    let Some((_, written)) = claim else { return Ok(None) };
+    let shown = text::printable(written, 32);
+    let Ok(end) = written.parse::<f64>() else {
+        return Err(Status::unauthenticated(format!(
+            "the claim exp is {shown:?}, which is no number; write it in seconds since 1970"
+        )));
+    };
     // As in the check of tokens, such a large number means milliseconds.
-    let end_ms = if end > 1e12 { end } else { end * 1000.0 };
-    Some(Duration::from_millis((end_ms as u64).saturating_sub(clock::machine_ms())))
-}
-
-pub fn expired() -> Status {
-    Status::unauthenticated(
-        "the token or login has expired (claim exp, in seconds since 1970); renew it and connect again",
-    )
+    let (unit, unit_ms) = if end > 1e12 { ("milliseconds", 1) } else { ("seconds", 1000_u64) };
+    let now_ms = clock::machine_ms();
+    let left_ms = ((end * unit_ms as f64) as u64).saturating_sub(now_ms);
+    if left_ms == 0 {
+        return Err(Status::unauthenticated(format!(
+            "the token or login has expired: its exp is {shown}, and now is {}, in {unit} since 1970; renew it",
+            now_ms / unit_ms
+        )));
+    }
+    Ok(Some(Duration::from_millis(left_ms)))
 }
 
 pub fn no_opening() -> Status {

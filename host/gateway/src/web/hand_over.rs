@@ -18,7 +18,7 @@ use crate::pages::{self, SiteSender};
 use crate::protocol::Protocol;
 use crate::remote::RemoteEnd;
 use crate::route::{Callee, Endpoint, Routes, is_http_body};
-use crate::stream::connection::{expired, time_to_expiry};
+use crate::stream::connection::time_to_expiry;
 use crate::{answer_metadata, error, limits, socket, stream};
 use stead_common::Status;
 use stead_runtime::action::HandOver;
@@ -80,11 +80,8 @@ impl HandedClient<'_> {
         // A connection watches the end of the login itself. For other streams it is the deadline.
         let mut timeout_ms = None;
         if !endpoint.is_connection()
-            && let Some(left) = time_to_expiry(&metadata)
+            && let Some(left) = time_to_expiry(&metadata)?
         {
-            if left.is_zero() {
-                return Err(expired());
-            }
             timeout_ms = Some(left.min(limits::STREAM_DEADLINE_MAX).as_millis().to_string());
         }
         let head = Head { metadata, connect_timeout_ms: timeout_ms.as_deref(), ..Head::default() };

@@ -53,6 +53,13 @@ async fn a_connection_has_the_claims_of_its_token_or_login_until_they_expire() {
     watcher.ends(4004, "deadline").await;
     for path in [JOIN, WATCH] {
         assert_eq!(host.services.lines(path, &[("cookie", "sub=ada; exp=1")]).await.status, 401);
+        for (exp, words) in
+            [("3600", "in seconds"), ("1700000000000", "in milliseconds"), ("soon", "no number")]
+        {
+            let client = host.services.with_header("cookie", &format!("sub=ada; exp={exp}"));
+            let sentence = client.get(path).await.refused(401, "unauthenticated");
+            assert!(sentence.contains(exp) && sentence.contains(words), "{sentence}");
+        }
     }
 }
 
