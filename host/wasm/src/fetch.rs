@@ -69,7 +69,8 @@ async fn begin(
     let timeout = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
     let mut reservation = Reservation::new(granted.outside.bodies.clone());
     reservation.add(request.body.len()).map_err(|_| no_room())?;
-    let mut request = request::outgoing(request, upload.is_some()).map_err(invalid)?;
+    let mut request =
+        request::outgoing(request, upload.is_some()).map_err(|error| invalid(error.to_string()))?;
     let wants_inflated = inflate::take_wish(request.headers_mut());
     let server = Server {
         origin: Origin::of(request.uri()).map(|origin| origin.to_string()).unwrap_or_default(),

@@ -11,36 +11,53 @@ use crate::bindings::stead::function::types;
 use crate::limits;
 use stead_common::text;
 
-/// The error is a sentence.
+/// Why a request cannot be sent. It shows no credentials.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UnsendableRequest {
+    #[error("the request has more than {} bytes; stream its body", limits::HTTP_BODY_BYTES_MAX)]
+    LargeBody,
+    #[error("the headers have more than {} bytes", limits::HTTP_FIELDS_BYTES_MAX)]
+    LargeHeaders,
+    #[error("the URL has more than {} bytes", limits::HTTP_URL_BYTES_MAX)]
+    LongUrl,
+    #[error("{shown:?} is no URL: {error}")]
+    MalformedUrl { shown: String, error: url::ParseError },
+    #[error("{0}")]
+    UnusableUrl(String),
+    #[error("{0:?} is no HTTP method")]
+    Method(String),
+    #[error("{0:?} is no name of a header")]
+    HeaderName(String),
+    #[error("the value of the header {0} has characters that no header can have")]
+    HeaderValue(String),
+    #[error("the header {0} belongs to the host; leave it out")]
+    HeaderOfHost(String),
+}
+
 pub(super) fn outgoing(
     request: wit::Request,
     is_upload: bool,
-) -> Result<http::Request<WasiBody>, String> {
+) -> Result<http::Request<WasiBody>, UnsendableRequest> {
     let wit::Request { method, url, headers, body, timeout_ms: _ } = request;
     let (uri, method) = (uri_of(&url)?, method_of(&method)?);
     if body.len() > limits::HTTP_BODY_BYTES_MAX {
-        return Err(format!(
-            "the request has more than {} bytes; stream its body",
-            limits::HTTP_BODY_BYTES_MAX
-        ));
+        return Err(UnsendableRequest::LargeBody);
     }
     let mut fields = HeaderMap::new();
     let mut bytes = 0;
     for types::MetadataEntryResult { name, value } in headers {
         let (name, value) = field(&name, &value)?;
         bytes += name.as_str().len() + value.len();
-        let too_large =
-            || format!("the headers have more than {} bytes", limits::HTTP_FIELDS_BYTES_MAX);
         if bytes > limits::HTTP_FIELDS_BYTES_MAX {
-            return Err(too_large());
+            return Err(UnsendableRequest::LargeHeaders);
         }
         if name == CONTENT_LENGTH && !is_upload && value != body.len().to_string() {
-            return Err("the header content-length belongs to the host; leave it out".into());
+            return Err(UnsendableRequest::HeaderOfHost(name.to_string()));
         }
         if name == USER_AGENT || name == CONTENT_LENGTH {
             fields.remove(&name);
         }
-        fields.try_append(name, value).map_err(|_| too_large())?;
+        fields.try_append(name, value).map_err(|_| UnsendableRequest::LargeHeaders)?;
     }
     let body = Full::new(Bytes::from(body)).map_err(|never| match never {}).boxed_unsync();
     let mut request = http::Request::new(body);
@@ -49,46 +66,46 @@ pub(super) fn outgoing(
 }
 
 /// A valid URL is sent as it is, because a signature may cover it. Any other is read as browsers read it.
-fn uri_of(text: &str) -> Result<Uri, String> {
+fn uri_of(text: &str) -> Result<Uri, UnsendableRequest> {
     if text.len() > limits::HTTP_URL_BYTES_MAX {
-        return Err(format!("the URL has more than {} bytes", limits::HTTP_URL_BYTES_MAX));
+        return Err(UnsendableRequest::LongUrl);
     }
-    let as_it_is = stead_common::url::parse(text);
+    let as_it_is = stead_common::url::parse(text).map_err(UnsendableRequest::UnusableUrl);
     if text.is_ascii() && as_it_is.is_ok() || !text.contains("://") {
         return as_it_is;
     }
     match url::Url::parse(text) {
-        Ok(url) => stead_common::url::parse(url.as_str()),
-        Err(error) => Err(format!("{:?} is no URL: {error}", stead_common::url::shown(text))),
+        Ok(url) => stead_common::url::parse(url.as_str()).map_err(UnsendableRequest::UnusableUrl),
+        Err(error) => {
+            Err(UnsendableRequest::MalformedUrl { shown: stead_common::url::shown(text), error })
+        }
     }
 }
 
-fn method_of(text: &str) -> Result<Method, String> {
+fn method_of(text: &str) -> Result<Method, UnsendableRequest> {
     use Method as M;
     let usual = [M::GET, M::HEAD, M::POST, M::PUT, M::PATCH, M::DELETE, M::OPTIONS];
     match usual.into_iter().find(|usual| usual.as_str().eq_ignore_ascii_case(text)) {
         Some(method) => Ok(method),
         None if text.is_empty() => Ok(Method::GET),
-        None => {
-            text.parse().map_err(|_| format!("{:?} is no HTTP method", text::printable(text, 32)))
-        }
+        None => text.parse().map_err(|_| UnsendableRequest::Method(text::printable(text, 32))),
     }
 }
 
 /// Each character of a value is one byte. White space around it is no part of it.
-fn field(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), String> {
+fn field(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), UnsendableRequest> {
     // Of `authorization: Bearer KEY` as a name, only the name is shown.
     let shown = text::printable(name.split_inclusive(':').next().unwrap_or_default(), 64);
-    let name: HeaderName = name.parse().map_err(|_| format!("{shown:?} is no name of a header"))?;
+    let Ok(name) = name.parse::<HeaderName>() else {
+        return Err(UnsendableRequest::HeaderName(shown));
+    };
     if DEFAULT_FORBIDDEN_HEADERS.contains(&name) {
-        return Err(format!("the header {shown} belongs to the host; leave it out"));
+        return Err(UnsendableRequest::HeaderOfHost(shown));
     }
     let value = value.trim_matches([' ', '\t', '\r', '\n']);
     let bytes: Option<Vec<u8>> = value.chars().map(|c| u8::try_from(c).ok()).collect();
-    let value = bytes.and_then(|bytes| HeaderValue::from_bytes(&bytes).ok()).ok_or_else(|| {
-        format!("the value of the header {shown} has characters that no header can have")
-    })?;
-    Ok((name, value))
+    let value = bytes.and_then(|bytes| HeaderValue::from_bytes(&bytes).ok());
+    Ok((name, value.ok_or(UnsendableRequest::HeaderValue(shown))?))
 }
 
 #[cfg(test)]
@@ -156,7 +173,7 @@ mod tests {
             ("https://api.test", vec![("x", "\u{20ac}")], "no header can have"),
             ("https://api.test", vec![("x", &*large)], "more than 65536 bytes"),
         ] {
-            let refused = outgoing(request(url, &headers), false).expect_err("refused");
+            let refused = outgoing(request(url, &headers), false).expect_err("refused").to_string();
             assert!(refused.contains(fault) && !refused.contains("secret"), "{url}: {refused}");
         }
     }
