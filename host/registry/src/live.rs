@@ -73,6 +73,11 @@ pub struct Module {
 }
 
 impl Module {
+    /// Whether its handlers can change the state, so that twins compare the fields of its entities.
+    pub fn has_state_checks(&self) -> bool {
+        self.component.has_state_checks(&self.sdk)
+    }
+
     /// None unless it is granted.
     pub fn topic(&self, name: &str) -> Option<BrokerTopic> {
         self.topics.load().get(name).cloned()

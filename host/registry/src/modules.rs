@@ -12,6 +12,7 @@ use crate::access::Access;
 use crate::connection_method::fault_of_action;
 use crate::descriptor;
 use crate::error::DeployError;
+use crate::function_kind::Kind;
 use crate::http_handler;
 use crate::limits::{
     FAULTS_TOLD_MAX, IDLE_MODULES_MAX, MODULE_CODE_BYTES_MAX, MODULES_DESCRIBED_AT_ONCE_MAX,
@@ -82,6 +83,16 @@ impl LoadedModule {
         let mut description = component.describe().map_err(DeployError::Describe)?;
         http_handler::add_descriptors(&mut description).map_err(DeployError::invalid)?;
         let checked = validate::check(&description).map_err(DeployError::Invalid)?;
+        let mut names = checked.entity_types.iter().map(|entity_type| &entity_type.name);
+        if component.computes()
+            && let Some(TypeName { service, kind, .. }) =
+                names.find(|name| name.kind != Kind::Action)
+        {
+            return Err(DeployError::invalid(format!(
+                "{service} is of the kind {kind}, which must give the same results on every node, but a module that \
+                 declares `compute` may have only actions; move the service to another module, or remove the declaration"
+            )));
+        }
         let (module, services) =
             validate::assemble(digest, name, component, files, &description, checked, output);
         let types = services.iter().map(|service| TypeName::of(service)).collect();

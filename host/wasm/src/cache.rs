@@ -248,7 +248,7 @@ mod tests {
     }
 
     fn cache(dir: &Path) -> Cache {
-        let configuration = crate::compile::configuration(crate::guarded::MemoryBounds::Checked);
+        let configuration = crate::compile::configuration(crate::variant::CodeVariant::PLAIN);
         Cache::open(dir, &wasmtime::Engine::new(&configuration).expect("an engine")).expect("opens")
     }
 

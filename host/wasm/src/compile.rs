@@ -18,6 +18,7 @@ use crate::function_cache::{FunctionCache, join_entry, split_entry};
 use crate::guarded::{GUARD_BYTES, MemoryBounds, RESERVED_BYTES};
 use crate::limits;
 use crate::validate::{self, ModuleInfo};
+use crate::variant::{Arithmetic, CodeVariant};
 
 const VALIDATION: ChildTask = ChildTask {
     command: "internal-validate",
@@ -45,7 +46,8 @@ pub(crate) struct Compiled {
 
 /// The settings that decide what compiled code looks like. The compiler process and the host must
 /// have the same ones, or wasmtime refuses the compiled code.
-pub(crate) fn configuration(bounds: MemoryBounds) -> Config {
+pub(crate) fn configuration(variant: CodeVariant) -> Config {
+    let CodeVariant { bounds, arithmetic } = variant;
     let mut config = Config::new();
     config.epoch_interruption(true);
     config.max_wasm_stack(limits::GUEST_STACK_BYTES);
@@ -53,13 +55,13 @@ pub(crate) fn configuration(bounds: MemoryBounds) -> Config {
     config.cranelift_opt_level(OptLevel::Speed);
     // Processors differ in the bits of a NaN, but a replay must compute the same state on each of
     // them.
-    config.cranelift_nan_canonicalization(true);
+    config.cranelift_nan_canonicalization(arithmetic == Arithmetic::Reproducible);
     config.concurrency_support(false);
     config.debug_info(false);
     config.native_unwind_info(false);
     config.wasm_backtrace_details(WasmBacktraceDetails::Disable);
     config.wasm_backtrace_max_frames(NonZeroUsize::new(limits::GUEST_BACKTRACE_FRAMES_MAX));
-    config.wasm_relaxed_simd(false);
+    config.wasm_relaxed_simd(arithmetic == Arithmetic::Native);
     // A call between two parts of a component is compiled to a module that sees the memories of both.
     // `validate` still refuses modules of users that have several.
     config.wasm_multi_memory(true);
@@ -122,14 +124,14 @@ pub fn validate_main() -> ExitCode {
 /// `functions` are those of earlier modules.
 pub(crate) async fn compile(
     program: Option<&Path>,
-    (engine, bounds): (&wasmtime::Engine, MemoryBounds),
+    (engine, variant): (&wasmtime::Engine, CodeVariant),
     module: Bytes,
     functions: &[u8],
     memory_bytes: u64,
 ) -> Result<Compiled, ModuleError> {
     if let Some(program) = program {
         let task = COMPILATION.within(memory_bytes);
-        return compile_in_child(&task, program, bounds, &module, functions).await;
+        return compile_in_child(&task, program, variant, &module, functions).await;
     }
     let engine = engine.clone();
     blocking(move || {
@@ -140,17 +142,17 @@ pub(crate) async fn compile(
     .await
 }
 
-/// The child gets a byte for the bounds, the module with its length before it, and then the functions. It answers with
+/// The child gets a byte for the variant, the module with its length before it, and then the functions. It answers with
 /// the code and the functions in the same way.
 async fn compile_in_child(
     task: &ChildTask,
     program: &Path,
-    bounds: MemoryBounds,
+    variant: CodeVariant,
     module: &[u8],
     functions: &[u8],
 ) -> Result<Compiled, ModuleError> {
     let mut input = Vec::with_capacity(module.len() + functions.len() + 1 + size_of::<u32>());
-    input.push(bounds as u8);
+    input.push(variant.to_byte());
     join_entry(&mut input, module);
     input.extend(functions);
     let answer = task.run(program, &input).await.map_err(|failure| match failure {
@@ -175,10 +177,9 @@ pub fn compile_main() -> ExitCode {
         let Some((module, functions)) = input.get(1..).and_then(split_entry) else {
             return Err("the module is incomplete".into());
         };
-        let is_guarded = input.first() == Some(&(MemoryBounds::Guarded as u8));
-        let bounds = if is_guarded { MemoryBounds::Guarded } else { MemoryBounds::Checked };
+        let variant = CodeVariant::from_byte(input[0]);
         let describe = |error: wasmtime::Error| format!("{error:#}");
-        let mut configuration = configuration(bounds);
+        let mut configuration = configuration(variant);
         let is_large = module.len() >= limits::FUNCTION_CACHE_MODULE_BYTES_MIN;
         let functions = is_large.then(|| Arc::new(FunctionCache::from_bytes(functions)));
         if let Some(functions) = &functions {
@@ -233,7 +234,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let program = program_of(&dir, script);
         let task = ChildTask { wall_max: wall, ..COMPILATION };
-        compile_in_child(&task, &program, MemoryBounds::Checked, b"module", b"functions").await
+        compile_in_child(&task, &program, CodeVariant::PLAIN, b"module", b"functions").await
     }
 
     const LONG: Duration = Duration::from_secs(60);
@@ -289,8 +290,7 @@ mod tests {
     #[tokio::test]
     async fn a_compiler_that_is_not_there_is_named() {
         let program = Path::new("/nowhere/stead");
-        let refused =
-            compile_in_child(&COMPILATION, program, MemoryBounds::Checked, b"module", b"");
+        let refused = compile_in_child(&COMPILATION, program, CodeVariant::PLAIN, b"module", b"");
         let refused = refused.await.expect_err("refused");
         assert!(refused.to_string().contains("/nowhere/stead"), "{refused}");
         assert!(refused.may_pass());

@@ -1,5 +1,6 @@
 //! A user's module, compiled and linked: ready to be instantiated.
 
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use wasmtime::Store;
@@ -18,6 +19,7 @@ use crate::limits;
 use crate::linkers::Linkers;
 use crate::long_calls::LongCalls;
 use crate::pool_budget::PoolBudget;
+use crate::properties::ModuleProperties;
 use crate::slips::{self, Slips};
 use crate::slow_services::SlowServices;
 use crate::store::{self, StoreData};
@@ -41,6 +43,7 @@ pub(crate) struct MachineCode {
 
 struct Inner {
     info: ModuleInfo,
+    declared: Option<ModuleProperties>,
     /// The engine finds the code for further modules as long as a component holds it.
     _machine_code: Arc<MachineCode>,
     memory: Option<Arc<InitialMemory>>,
@@ -74,7 +77,7 @@ type Started<T> = Result<(Store<StoreData>, T), Failure>;
 impl Component {
     pub(crate) fn link(
         (machine_code, memory): (Arc<MachineCode>, Option<Arc<InitialMemory>>),
-        info: ModuleInfo,
+        (info, declared): (ModuleInfo, Option<ModuleProperties>),
         linkers: &Linkers,
         long_calls: Arc<LongCalls>,
         outside: Outside,
@@ -100,6 +103,7 @@ impl Component {
         let pre = linkers.synchronous.instantiate_pre(component).map_err(invalid)?;
         let inner = Inner {
             info,
+            declared,
             _machine_code: machine_code,
             memory,
             long_calls,
@@ -170,6 +174,16 @@ impl Component {
     /// See [`Engine::set_strict`](crate::Engine::set_strict).
     pub fn is_strict(&self) -> bool {
         self.inner.is_strict
+    }
+
+    /// See [`ModuleProperties::has_state_checks`]. `sdk` is the name in its description.
+    pub fn has_state_checks(&self, sdk: &str) -> bool {
+        self.inner.declared.unwrap_or_else(|| ModuleProperties::of_sdk(sdk)).has_state_checks
+    }
+
+    /// See [`ModuleProperties::computes`].
+    pub fn computes(&self) -> bool {
+        self.inner.declared.is_some_and(|properties| properties.computes)
     }
 
     pub fn has_wasi(&self) -> bool {
@@ -307,6 +321,12 @@ impl Component {
         store.data_mut().memory.begin_with(self.inner.memory.as_ref());
         if self.inner.info.imports_wasi {
             store.data_mut().wasi = Some(Box::default());
+        }
+        if self.inner.declared.is_some_and(|properties| properties.has_state_checks) {
+            // Go seeds its generator once, at its start. With equal seeds, all instances would draw the same numbers, and a
+            // twin would range over a map in the same order as its entity. A command's numbers also depend on a secret.
+            static STARTED: AtomicU64 = AtomicU64::new(0);
+            store.data_mut().begin_command(0, STARTED.fetch_add(1, Relaxed));
         }
         store
     }

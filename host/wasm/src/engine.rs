@@ -25,9 +25,10 @@ use crate::limits;
 use crate::linkers::Linkers;
 use crate::long_calls::LongCalls;
 use crate::pool_budget::PoolBudget;
+use crate::properties::ModuleProperties;
 use crate::sdk;
-use crate::twins::is_interpreted;
 use crate::validate::{self, ModuleInfo};
+use crate::variant::{Arithmetic, CodeVariant};
 use stead_common::Digest;
 use stead_common::config::MemoryLimit;
 use stead_common::telemetry::Metrics;
@@ -50,8 +51,8 @@ pub struct Engine {
 }
 
 /// An engine of wasmtime, whose settings hold for all of its modules.
-struct BoundsEngine {
-    bounds: MemoryBounds,
+struct VariantEngine {
+    variant: CodeVariant,
     wasmtime: wasmtime::Engine,
     /// Most nodes need only those of one engine.
     linkers: OnceLock<Result<Linkers, String>>,
@@ -59,15 +60,15 @@ struct BoundsEngine {
     in_use: Mutex<HashMap<Digest, Weak<MachineCode>>>,
 }
 
-impl BoundsEngine {
+impl VariantEngine {
     fn new(
-        bounds: MemoryBounds,
+        variant: CodeVariant,
         memories: Arc<dyn wasmtime::MemoryCreator>,
     ) -> anyhow::Result<Self> {
         let memories = Arc::new(InitialisingCreator(memories));
-        let wasmtime = wasmtime::Engine::new(configuration(bounds).with_host_memory(memories));
+        let wasmtime = wasmtime::Engine::new(configuration(variant).with_host_memory(memories));
         Ok(Self {
-            bounds,
+            variant,
             wasmtime: wasmtime.map_err(anyhow::Error::msg)?,
             linkers: OnceLock::new(),
             in_use: Mutex::default(),
@@ -103,19 +104,33 @@ impl BoundsEngine {
         in_use.insert(digest, Arc::downgrade(&machine_code));
         Ok(machine_code)
     }
+}
 
-    /// The cache key of a module's compiled code.
-    fn key(&self, digest: Digest) -> Digest {
-        match self.bounds {
-            MemoryBounds::Checked => digest,
-            MemoryBounds::Guarded => Digest::of(format!("{digest} with guard regions").as_bytes()),
-        }
+/// The engines for one kind of arithmetic.
+struct EnginePair {
+    checked: Arc<VariantEngine>,
+    /// None if the process has too little address space.
+    guarded: Option<(Arc<VariantEngine>, Arc<GuardRegions>)>,
+}
+
+impl EnginePair {
+    fn new(
+        arithmetic: Arithmetic,
+        arena: &Arc<Arena>,
+        regions: Option<&Arc<GuardRegions>>,
+    ) -> anyhow::Result<Self> {
+        let variant = CodeVariant { bounds: MemoryBounds::Checked, arithmetic };
+        let checked = Arc::new(VariantEngine::new(variant, Arc::new(ArenaCreator(arena.clone())))?);
+        let Some(regions) = regions else { return Ok(Self { checked, guarded: None }) };
+        let variant = CodeVariant { bounds: MemoryBounds::Guarded, arithmetic };
+        let guarded = VariantEngine::new(variant, Arc::new(GuardedCreator(regions.clone())))?;
+        Ok(Self { checked, guarded: Some((Arc::new(guarded), regions.clone())) })
     }
 }
 
 struct Inner {
-    checked: Arc<BoundsEngine>,
-    guarded: Option<(Arc<BoundsEngine>, Arc<GuardRegions>)>,
+    reproducible: EnginePair,
+    native: EnginePair,
     long_calls: Arc<LongCalls>,
     outside: Outside,
     pool_budget: PoolBudget,
@@ -139,18 +154,17 @@ impl Engine {
             slots.saturating_add(limits::GUEST_SLOTS_HEADROOM),
             limits::GUEST_MAPPINGS_MAX,
         )?;
-        let checked =
-            BoundsEngine::new(MemoryBounds::Checked, Arc::new(ArenaCreator(arena.clone())))?;
-        let guarded = GuardRegions::new(arena).map(|regions| {
-            let backend =
-                BoundsEngine::new(MemoryBounds::Guarded, Arc::new(GuardedCreator(regions.clone())));
-            backend.map(|backend| (Arc::new(backend), regions))
-        });
-        let guarded = guarded.transpose()?;
-        let cache = config.cache_dir.map(|dir| Cache::open(&dir, &checked.wasmtime)).transpose()?;
+        let regions = GuardRegions::new(arena.clone());
+        let reproducible = EnginePair::new(Arithmetic::Reproducible, &arena, regions.as_ref())?;
+        let native = EnginePair::new(Arithmetic::Native, &arena, regions.as_ref())?;
+        let plain = &reproducible.checked.wasmtime;
+        let cache = config.cache_dir.map(|dir| Cache::open(&dir, plain)).transpose()?;
         let long_calls = Arc::new(LongCalls::new());
-        let mut engines = vec![checked.wasmtime.weak()];
-        engines.extend(guarded.as_ref().map(|(backend, _)| backend.wasmtime.weak()));
+        let mut engines = Vec::new();
+        for EnginePair { checked, guarded } in [&reproducible, &native] {
+            engines.push(checked.wasmtime.weak());
+            engines.extend(guarded.as_ref().map(|(backend, _)| backend.wasmtime.weak()));
+        }
         // The thread ends when the engines and their stores are gone.
         let tick = move || {
             let alive = engines.iter().filter_map(wasmtime::EngineWeak::upgrade);
@@ -159,8 +173,8 @@ impl Engine {
         long_calls.epoch_clock.start(limits::EPOCH_REST_MAX, tick)?;
         Ok(Self {
             inner: Arc::new(Inner {
-                checked: Arc::new(checked),
-                guarded,
+                reproducible,
+                native,
                 long_calls,
                 outside: Outside::default(),
                 pool_budget: PoolBudget::default(),
@@ -187,7 +201,7 @@ impl Engine {
         &self.inner.outside
     }
 
-    /// MemoryBounds the memory of the instances in pools, and counts it. Call it before any of them starts.
+    /// Bounds the memory of the instances in pools, and counts it. Call it before any of them starts.
     pub fn limit_pools(&self, bytes_max: usize, metrics: Metrics) -> PoolBudget {
         self.inner.pool_budget.limit(bytes_max, metrics);
         self.inner.pool_budget.clone()
@@ -208,25 +222,27 @@ impl Engine {
                 max: format!("{} MiB", limits::MODULE_CODE_BYTES_MAX / limits::MIB),
             });
         }
-        let sdk = code.bytes.clone();
-        let sdk = blocking(move || Ok(sdk::sdk(&sdk))).await?;
-        let Some((guarded, regions)) = self.inner.guarded.as_ref().filter(|_| is_interpreted(&sdk))
-        else {
-            return self.load_in(&self.inner.checked, code).await;
+        let ModuleProperties { has_guard_regions, computes, .. } = code.properties;
+        let engines = if computes { &self.inner.native } else { &self.inner.reproducible };
+        let (guarded, regions) = match &engines.guarded {
+            Some(guarded) if has_guard_regions || computes => guarded,
+            _ => return self.load_in(&engines.checked, code).await,
         };
         let component = self.load_in(guarded, code.clone()).await?;
         let engine = self.clone();
+        let checked = engines.checked.clone();
         let load_checked = move || {
             let engine = engine.clone();
+            let checked = checked.clone();
             let code = code.clone();
-            async move { engine.load_in(&engine.inner.checked, code).await }.boxed()
+            async move { engine.load_in(&checked, code).await }.boxed()
         };
         Ok(component.with_fallback(CheckedFallback::new(regions.clone(), Box::new(load_checked))))
     }
 
     async fn load_in(
         &self,
-        backend: &Arc<BoundsEngine>,
+        backend: &Arc<VariantEngine>,
         code: ModuleCode,
     ) -> Result<Component, ModuleError> {
         let module = code.bytes.clone();
@@ -250,7 +266,7 @@ impl Engine {
             true => Vec::new(),
             false => self.cached_functions().await?,
         };
-        let wasmtime = (&backend.wasmtime, backend.bounds);
+        let wasmtime = (&backend.wasmtime, backend.variant);
         let (turn, memory_bytes) = self.child_memory().await?;
         let compiler = compiler.as_deref();
         let Compiled { code: mut compiled, functions } =
@@ -260,7 +276,7 @@ impl Engine {
         let (engine, backend) = (self.clone(), backend.clone());
         blocking(move || {
             if let Some(cache) = &engine.inner.cache {
-                cache.write(&backend.key(code.digest), &compiled);
+                cache.write(&backend.variant.cache_key(code.digest), &compiled);
                 functions.inspect(|functions| cache.write_functions(functions));
             }
             let machine_code = backend.deserialize(code.digest, &compiled)?;
@@ -298,7 +314,7 @@ impl Engine {
     /// Takes the compiled code from another component, or from the disk.
     async fn load_cached(
         &self,
-        backend: &Arc<BoundsEngine>,
+        backend: &Arc<VariantEngine>,
         code: ModuleCode,
     ) -> Result<Option<Component>, ModuleError> {
         let _permit = self.inner.cache_reads.acquire().await.map_err(stopped)?;
@@ -307,7 +323,8 @@ impl Engine {
         blocking(move || {
             let digest = code.digest;
             let from_disk = || {
-                let compiled = engine.inner.cache.as_ref()?.read(&backend.key(digest))?;
+                let compiled =
+                    engine.inner.cache.as_ref()?.read(&backend.variant.cache_key(digest))?;
                 Some(backend.deserialize(digest, &compiled))
             };
             let Some(found) = backend.code_in_use(digest).map(Ok).or_else(from_disk) else {
@@ -324,7 +341,7 @@ impl Engine {
 
     fn link(
         &self,
-        backend: &BoundsEngine,
+        backend: &VariantEngine,
         machine_code: Arc<MachineCode>,
         code: &ModuleCode,
     ) -> Result<Component, ModuleError> {
@@ -335,7 +352,7 @@ impl Engine {
         let (long_calls, is_strict) = (long_calls.clone(), self.inner.is_strict.load(Relaxed));
         Component::link(
             (machine_code, code.memory.clone()),
-            info,
+            (info, code.declared),
             linkers,
             long_calls,
             outside,

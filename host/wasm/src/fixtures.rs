@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::limits;
+use crate::properties::append_section;
 use crate::{Command, Component, Engine, EngineConfig, Instance, InstanceLimits, ModuleError};
 use stead_common::Digest;
 
@@ -115,13 +116,9 @@ impl Guest {
     }
 }
 
-/// The component with a custom section at its end, of at most 127 bytes.
+/// The component with a custom section at its end.
 pub fn with_section(mut component: Vec<u8>, name: &str, content: &str) -> Vec<u8> {
-    let length = u8::try_from(1 + name.len() + content.len()).expect("a short section");
-    assert!(length < 128, "its length is one byte of LEB128");
-    component.extend([0, length, name.len() as u8]);
-    component.extend(name.as_bytes());
-    component.extend(content.as_bytes());
+    append_section(&mut component, name, content.as_bytes());
     component
 }
 

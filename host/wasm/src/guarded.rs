@@ -1,4 +1,4 @@
-//! Linear memories with guard regions, for the modules of interpreters.
+//! Linear memories with guard regions, for the modules that ask for them, such as interpreters.
 //!
 //! Such a memory lies in address space that covers whatever a guest can address, so compiled code checks no bounds, and an
 //! interpreter saves about a third of its time. The address space suffices for some thousand memories. That is plenty while
@@ -40,7 +40,7 @@ impl GuardRegions {
     /// None if the process cannot have so much address space: under `ulimit -v` or valgrind, or with addresses of 39 bits.
     pub fn new(arena: Arc<Arena>) -> Option<Arc<Self>> {
         if let Err(error) = Mapping::reserve(limits::GUARDED_MEMORIES_MAX * REGION_BYTES) {
-            tracing::info!(%error, "too little address space for guard regions: TypeScript and Python run more slowly");
+            tracing::info!(%error, "too little address space for guard regions: modules that ask for them run more slowly");
             return None;
         }
         Some(Arc::new(Self { arena, taken: AtomicUsize::new(0) }))

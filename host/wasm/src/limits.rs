@@ -190,6 +190,10 @@ pub const GUEST_FOOTPRINT_BYTES_MAX: usize = 256 * MIB;
 pub const GUEST_HANDLES_FEW: usize = 64;
 /// Initial data of a memory from this size on is an image, whose pages all instances share.
 pub const IMAGE_BYTES_MIN: usize = 4 * MIB;
+/// Initial data with more segments is copied by the host, and not by compiled code.
+pub const COMPILED_SEGMENTS_MAX: usize = 64;
+/// Segments that are at most so far apart are copied as one.
+pub const SEGMENT_GAP_BYTES_MAX: usize = 128;
 /// An image with the gaps in its data, by itself and as a multiple of that data.
 pub const IMAGE_SPAN_BYTES_MAX: usize = 512 * MIB;
 pub const IMAGE_SPAN_FACTOR_MAX: usize = 16;

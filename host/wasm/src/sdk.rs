@@ -47,6 +47,11 @@ pub fn lacks_announcements(sdk: &str) -> bool {
     name.starts_with(OURS) && numbers(version) < numbers("0.3.0")
 }
 
+/// Whether its programs are data in the memory of an interpreter.
+pub(crate) fn is_interpreted(sdk: &str) -> bool {
+    sdk.starts_with("stead-sdk-typescript/") || sdk.starts_with("stead-sdk-python/")
+}
+
 /// None if it is no version.
 fn numbers(version: &str) -> Option<Vec<u32>> {
     let release = version.split(['-', '+']).next()?;

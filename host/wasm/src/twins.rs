@@ -56,9 +56,8 @@ pub fn is_checked(sdk: &str) -> bool {
     sdk.starts_with("stead-sdk-")
 }
 
-/// Whether no compiler keeps a handler from changing the state.
-pub fn is_interpreted(sdk: &str) -> bool {
-    is_typescript(sdk) || sdk.starts_with("stead-sdk-python/")
+pub fn is_go(sdk: &str) -> bool {
+    sdk.starts_with("stead-sdk-go/")
 }
 
 pub fn is_typescript(sdk: &str) -> bool {

@@ -12,6 +12,7 @@ use crate::contract::Interfaces;
 use crate::failure::ModuleError;
 use crate::footprint::footprint_bytes;
 use crate::limits;
+use crate::properties::ModuleProperties;
 use crate::wasi_handler::options::{WasiHandlerOptions, is_wasi_handler};
 use crate::{http, sdk, wasi};
 use stead_common::text;
@@ -39,6 +40,9 @@ pub const UNUSED: &str = "stead:unused";
 pub const OPTIONAL: &str = "stead:optional";
 const VERSION: &str = "0.1.0";
 const ACCEPTED: &str = "0.1.";
+const UNDECLARED_RELAXED: &str = "it has relaxed vector instructions, whose results differ between processors; compile \
+    it without relaxed-simd or, if it has only actions, declare that it computes: in Rust with `compute = true` below \
+    [package.metadata.stead], otherwise with the word `compute` in the custom section stead:properties";
 
 /// The exports and imports of a valid component, and the size of its instances.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -116,8 +120,18 @@ pub fn check(module: &[u8]) -> Result<ModuleInfo, ModuleError> {
     check_header(module)?;
     let names = count(module)?;
     let info = check_world(&names).map_err(|refusal| sdk::explained(refusal, module))?;
-    Validator::new_with_features(features()).validate_all(module).map_err(invalid)?;
-    Ok(ModuleInfo { footprint_bytes: footprint_bytes(module, features())?, ..info })
+    let mut features = features();
+    if ModuleProperties::declared(module)?.is_some_and(|properties| properties.computes) {
+        features |= WasmFeatures::RELAXED_SIMD;
+    }
+    if let Err(error) = Validator::new_with_features(features).validate_all(module) {
+        let mut relaxed = Validator::new_with_features(features | WasmFeatures::RELAXED_SIMD);
+        if relaxed.validate_all(module).is_ok() {
+            return Err(ModuleError::Invalid { reason: UNDECLARED_RELAXED.into() });
+        }
+        return Err(invalid(error));
+    }
+    Ok(ModuleInfo { footprint_bytes: footprint_bytes(module, features)?, ..info })
 }
 
 /// The facts that [`check`] would find if this valid module had a section [`UNUSED`] with these names.
@@ -531,7 +545,7 @@ mod tests {
     #[test]
     fn refuses_a_precompiled_module() {
         let engine = wasmtime::Engine::new(&crate::compile::configuration(
-            crate::guarded::MemoryBounds::Checked,
+            crate::variant::CodeVariant::PLAIN,
         ))
         .expect("engine");
         let compiled = engine.precompile_component(&Guest::new().component()).expect("compiles");

@@ -38,7 +38,8 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
   const contents = new Uint8Array(memory.buffer).fill(0, 0, STACK_BYTES);
   clearFree(contents, heapBase);
   const interfaces = unused.map((name) => `stead:function/${name}@${CONTRACT}`);
-  const noted = withSection(withSection(component, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk);
+  const named = withSection(withSection(component, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk);
+  const noted = withSection(named, "stead:properties", "state-checks guard-regions");
   return { component: withMemory(noted, modules(noted)[0]!, contents), printed: printed.join("") };
 }
 

@@ -141,20 +141,29 @@ async fn outdated_nodes(
     journal: &Journal,
     modules: &[&LoadedModule],
 ) -> Result<Option<Break>, DeployError> {
-    let Some(loaded) = modules.iter().find(|loaded| needs_connections_or_uploads(loaded)) else {
+    let needs = modules.iter().filter_map(|loaded| Some((loaded, newest_feature(loaded)?)));
+    let Some((loaded, (level, feature))) = needs.max_by_key(|(_, (level, _))| *level) else {
         return Ok(None);
     };
-    let older = journal.require_level(NodeLevel::CONNECTIONS_AND_UPLOADS).await?;
+    let older = journal.require_level(level).await?;
     if older.is_empty() {
         return Ok(None);
     }
     let what = format!(
-        "{} or its SDK has connections or streamed requests, so nodes of an earlier release cannot load it; \
-         update these first: {}",
+        "{} {feature}, so nodes of an earlier release cannot load it; update these first: {}",
         loaded.module.name,
         older.join(", ")
     );
     Ok(Some(Break::new(Rule::NodesOutdated, what)))
+}
+
+/// The level that nodes need for a module, and the reason.
+fn newest_feature(loaded: &LoadedModule) -> Option<(NodeLevel, &'static str)> {
+    if loaded.module.component.computes() {
+        return Some((NodeLevel::COMPUTING_MODULES, "declares `compute`"));
+    }
+    let reason = "or its SDK has connections or streamed requests";
+    needs_connections_or_uploads(loaded).then_some((NodeLevel::CONNECTIONS_AND_UPLOADS, reason))
 }
 
 fn needs_connections_or_uploads(loaded: &LoadedModule) -> bool {

@@ -14,7 +14,7 @@ use stead_common::{Address, Grants, Message as Event, RolloutSteps, Seq};
 use stead_journal::memory::MemoryStore;
 use stead_journal::sqlite::SqliteStore;
 use stead_journal::{EntityWrite, Fence, OwnedShards};
-use stead_wasm::fixtures::{Guest, engine};
+use stead_wasm::fixtures::{Guest, engine, with_section};
 use stead_wasm::{EngineConfig, Failure, ModuleError};
 
 const SERVICES: &str = r#"
@@ -92,6 +92,25 @@ fn summary(plan: &DeployPlan) -> Vec<String> {
         format!("{:?} {} {} {}", change.kind, name.service, name.kind, name.journal)
     };
     plan.changes.iter().map(tell).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_module_that_computes_may_have_only_actions() {
+    let host = Host::start().await;
+    let computing = |guest: Guest, kind: &str| {
+        let module = describing(guest, &describe_as(kind, SERVICES, &[("t.A", "a")]));
+        bytes::Bytes::from(with_section(module.to_vec(), "stead:properties", "compute"))
+    };
+    for kind in ["event-sourced", "value"] {
+        let Err(refusal) = host.registry.upload("m.wasm", computing(Guest::new(), kind)).await
+        else {
+            panic!("{kind} is accepted");
+        };
+        assert!(refusal.to_string().contains(&format!("t.A is of the kind {kind}")), "{refusal}");
+    }
+    let actions = host.registry.upload("m.wasm", computing(Guest::acting(), "action")).await;
+    host.deploy(actions.unwrap().record.digest).await.unwrap();
+    assert_eq!(host.services(), ["t.A"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

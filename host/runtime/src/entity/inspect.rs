@@ -9,7 +9,7 @@ use crate::limits;
 use stead_common::{Address, Code, EntityId, Message, Seq, Status};
 use stead_registry::kind::value;
 use stead_registry::{Kind, Service};
-use stead_wasm::{Failure, Instance, twins};
+use stead_wasm::{Failure, Instance};
 
 #[derive(Clone, Debug)]
 pub struct StateAt {
@@ -62,7 +62,7 @@ impl Entities {
         id: &EntityId,
         at: Option<Seq>,
     ) -> Result<ShownState, Status> {
-        if service.kind != Kind::EventSourced || !twins::is_interpreted(&service.module.sdk) {
+        if service.kind != Kind::EventSourced || !service.module.has_state_checks() {
             return self.state(service, id, at).await.map(ShownState::Message);
         }
         let address = Address { journal: service.journal.clone(), id: id.clone() };

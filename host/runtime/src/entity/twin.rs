@@ -3,12 +3,13 @@
 //! language.
 //!
 //! A snapshot is stored only as a twin gives it. That costs a second `apply` for each event, and
-//! nothing that grows with the state except at a snapshot. In interpreted languages some single
+//! nothing that grows with the state except at a snapshot. In a module with state checks, some single
 //! commands are checked too, within a share of the time. A strict host compares after every command.
 //!
 //! Handlers in Rust cannot change the state, so only their snapshots and outcomes are compared. A module that was built
-//! without one of the three SDKs gets no checks of its state.
+//! without one of our SDKs gets checks of its state only if it declares them.
 
+mod map_order;
 mod slips;
 mod stale_response;
 mod strict;
@@ -29,7 +30,7 @@ use stead_wasm::{
 
 pub(super) use strict::HandledByLive;
 
-/// The command with which the SDKs of interpreted languages list the fields of an entity.
+/// The command with which a module with state checks lists the fields of an entity.
 const PICTURE: &str = "stead.Picture";
 /// With this payload, they answer with a JSON object. The SDKs of earlier releases ignore it.
 const AS_JSON: &[u8] = b"json";
@@ -37,8 +38,11 @@ const AS_JSON: &[u8] = b"json";
 const SNAPSHOT: &str = "stead.Snapshot";
 const RULE: &str = "only apply may change the state, and it must depend on neither the clock, \
                     random numbers nor a global";
+const RULE_OF_GO: &str = "only apply may change the state, and it must depend on neither the clock, \
+                          random numbers, a global nor the order of a map";
 const RULE_OF_SNAPSHOTS: &str = "snapshot and restore must keep the whole state";
 const RULE_OF_VALUES: &str = "only what is passed to ctx.update is stored";
+const RULE_OF_GO_VALUES: &str = "only what is passed to ctx.Update is stored";
 
 pub(super) type GuestResponse = Result<Outcome, Rejection>;
 
@@ -113,11 +117,11 @@ impl Twin<'_> {
 
     fn plan(&self, trail: &Trail, method: &str) -> PlannedCheck {
         if self.is_strict() {
-            let is_due = twins::is_checked(&self.service.module.sdk)
+            let is_due = self.gets_twins()
                 && (trail.event_count() < limits::STRICT_EVENTS_MAX || self.has_time());
             return if is_due { PlannedCheck::Strict(trail.clone()) } else { PlannedCheck::None };
         }
-        match self.is_interpreted() && self.is_new(method) {
+        match self.has_state_checks() && self.is_new(method) {
             true => PlannedCheck::FirstCall,
             false => PlannedCheck::None,
         }
@@ -125,7 +129,7 @@ impl Twin<'_> {
 
     /// A replay may be too long for a trail. Its result is a fold, so a snapshot of it serves.
     fn begin_trail(&mut self, next_snapshot: Instant) -> Result<(), Failure> {
-        if !twins::is_checked(&self.service.module.sdk) {
+        if !self.gets_twins() {
             self.live.set_trail(None);
         } else if self.live.trail().is_none()
             && self.record(|record| record.has_long_replays)
@@ -157,7 +161,7 @@ impl Twin<'_> {
             Err(failure) => return Checked::without_snapshot(failure),
         };
         let Some(trail) = self.live.trail().cloned() else {
-            if snapshot.is_none() || !twins::is_checked(&self.service.module.sdk) {
+            if snapshot.is_none() || !self.gets_twins() {
                 return Checked { snapshot, ..Checked::default() };
             }
             self.record(|record| record.has_long_replays = true);
@@ -167,7 +171,7 @@ impl Twin<'_> {
         let is_long = trail.event_count() >= limits::STRICT_EVENTS_MAX;
         let Some(snapshot) = snapshot else {
             let doubt = if self.is_strict() { None } else { self.sample().flatten() };
-            if trail.is_full() || !self.is_strict() && (is_long || !self.is_interpreted()) {
+            if trail.is_full() || !self.is_strict() && (is_long || !self.has_state_checks()) {
                 self.live.set_trail(None);
             }
             return Checked { doubt, ..Checked::default() };
@@ -187,7 +191,7 @@ impl Twin<'_> {
 
     /// A field that is as new after a restore may be one that no outcome reads, so this only warns.
     fn find_forgotten(&self, trail: &Trail, snapshot: &Message) -> Option<String> {
-        if !self.is_interpreted()
+        if !self.has_state_checks()
             || trail.is_shortened
             || !self.is_new(SNAPSHOT)
             || !self.has_time()
@@ -224,6 +228,9 @@ impl Twin<'_> {
         self.follow(response);
         let sampled = match response {
             Err(_) if self.service.kind == Kind::EventSourced => self.sample_rejection(),
+            Ok(outcome) if !outcome.events.is_empty() => {
+                self.sample().map(|doubt| doubt.or_else(|| self.sample_folds()))
+            }
             _ => self.sample(),
         };
         self.record(|record| {
@@ -240,7 +247,7 @@ impl Twin<'_> {
     /// A rejected command changes nothing. In Rust the compiler sees to that, and in a value entity
     /// the SDK.
     pub(super) fn after_rejection(&mut self) -> Option<String> {
-        let is_open = self.service.kind == Kind::EventSourced && self.is_interpreted();
+        let is_open = self.service.kind == Kind::EventSourced && self.has_state_checks();
         if is_open { self.sample_rejection().flatten() } else { None }
     }
 
@@ -258,9 +265,10 @@ impl Twin<'_> {
         sampled
     }
 
-    /// Compares the states of an interpreted language. None if there is no time or no trail for it.
+    /// Compares the states, if the module has state checks. None if there is no time or no trail for it.
     fn sample(&mut self) -> Option<Option<String>> {
-        let trail = self.live.trail().filter(|_| self.is_interpreted() && self.has_time())?.clone();
+        let trail =
+            self.live.trail().filter(|_| self.has_state_checks() && self.has_time())?.clone();
         let start = clock::now();
         let fields = if trail.is_shortened { None } else { self.live_fields() };
         let checked = match fields {
@@ -320,7 +328,7 @@ impl Twin<'_> {
 
     /// A picture that exceeds a limit of the instance is no fault of its code, but spends it.
     fn live_fields(&mut self) -> Option<Fields> {
-        if !self.is_interpreted() {
+        if !self.has_state_checks() {
             return None;
         }
         picture(self.live).inspect_err(|_| self.live.retire()).ok()?
@@ -342,11 +350,22 @@ impl Twin<'_> {
     }
 
     fn rule(&self) -> &'static str {
-        if self.service.kind == Kind::Value { RULE_OF_VALUES } else { RULE }
+        if self.service.kind == Kind::Value {
+            return if self.is_go() { RULE_OF_GO_VALUES } else { RULE_OF_VALUES };
+        }
+        if self.is_go() { RULE_OF_GO } else { RULE }
     }
 
-    fn is_interpreted(&self) -> bool {
-        twins::is_interpreted(&self.service.module.sdk)
+    fn has_state_checks(&self) -> bool {
+        self.service.module.has_state_checks()
+    }
+
+    fn gets_twins(&self) -> bool {
+        twins::is_checked(&self.service.module.sdk) || self.has_state_checks()
+    }
+
+    fn is_go(&self) -> bool {
+        twins::is_go(&self.service.module.sdk)
     }
 
     fn is_strict(&self) -> bool {
@@ -400,7 +419,7 @@ pub(super) fn lost_field(
     folded: &mut Instance,
     restored: &mut Instance,
 ) -> Option<String> {
-    if !twins::is_interpreted(&service.module.sdk) {
+    if !service.module.has_state_checks() {
         return None;
     }
     let empty = picture(&mut service.instantiate(address).ok()?).ok()??;
@@ -416,7 +435,7 @@ fn picture(instance: &mut Instance) -> Result<Option<Fields>, Failure> {
     Ok(ask_for_picture(instance, b"")?.map(|picture| difference::of_picture(&picture)))
 }
 
-/// The fields of an entity in an interpreted language, for people. None if the SDK is older than pictures.
+/// The fields of an entity with state checks, for people. None if the SDK is older than pictures.
 pub(super) fn fields_as_json(instance: &mut Instance) -> Result<Option<Json>, Failure> {
     let Some(picture) = ask_for_picture(instance, AS_JSON)? else { return Ok(None) };
     let by_paths = |_| difference::of_picture(&picture).into_iter().collect();

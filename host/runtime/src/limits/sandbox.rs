@@ -14,6 +14,10 @@ pub const EVICTIONS_PER_TICK_MAX: usize = 256;
 pub const TWIN_SPARE_BYTES_MAX: usize = 32 * MIB;
 /// A twin gets so many events in one call, which has the deadline of one command.
 pub const TWIN_BATCH_EVENTS: usize = 25;
+/// In Go, a fold or a command is repeated at most so often to see whether it depends on the order of a map.
+pub const TWIN_REPEATS_MAX: usize = 48;
+/// The events and fields of all repeated folds of one check. A large entity gets fewer folds.
+pub const TWIN_REPEATED_ITEMS_MAX: usize = 1_000;
 /// Of a field's name or value in the report of a twin.
 pub const TWIN_VALUE_BYTES_MAX: usize = 200;
 /// A strict host checks every command of an entity that has fewer events since its snapshot.

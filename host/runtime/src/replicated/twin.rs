@@ -11,7 +11,7 @@ type Edited = Result<(Result<Outcome, Rejection>, Edit), Failure>;
 /// documents do.
 pub(super) async fn start(service: &Service) -> Option<ReplicatedInstance> {
     let (sdk, component) = (&service.module.sdk, &service.module.component);
-    if !twins::is_interpreted(sdk) && (!twins::is_checked(sdk) || component.has_wasi()) {
+    if !service.module.has_state_checks() && (!twins::is_checked(sdk) || component.has_wasi()) {
         return None;
     }
     ReplicatedInstance::start(component, service.name.as_str(), service.limits).await.ok()
@@ -23,7 +23,7 @@ pub(super) fn agreed(command: &Command, live: Edited, twin: Option<Edited>) -> E
         (live, Some(Ok(twin))) if !twins::look_alike(&live, &twin) => Err(Failure::Diverged {
             reason: format!(
                 "{} has another outcome in a fresh instance, so it reads a global or a field that is \
-                 not replicated; keep state only in replicated fields",
+                 not replicated; keep state only in replicated fields, and take random numbers from the context",
                 command.method
             ),
         }),

@@ -2,7 +2,8 @@
 //!
 //! A program in TypeScript or Python is data in the memory of an interpreter. So that data, the size of the memory and
 //! the SDK's notes about the program are taken out of such a module. The rest is the same for all programs with the
-//! same SDK and the same compiled libraries, and the host compiles it once. Other modules lose only an image.
+//! same SDK and the same compiled libraries, and the host compiles it once. Other modules lose their data only if it is
+//! an image, or has many segments.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::failure::ModuleError;
 use crate::image::Image;
 use crate::image::initial::{InitialContent, InitialMemory};
 use crate::image::split::{self, InitialData};
-use crate::twins::is_interpreted;
+use crate::properties::ModuleProperties;
 use crate::validate::{self, ModuleInfo};
 use crate::{comments, sdk};
 use stead_common::Digest;
@@ -29,6 +30,9 @@ pub struct ModuleCode {
     /// Of exactly these bytes, so a cache cannot give the code of other ones.
     pub digest: Digest,
     pub memory: Option<Arc<InitialMemory>>,
+    pub declared: Option<ModuleProperties>,
+    /// The declared ones, or else those of its SDK.
+    pub properties: ModuleProperties,
     /// The note with the imports that the program never calls, if it was taken out.
     unused: Option<Arc<str>>,
 }
@@ -36,7 +40,9 @@ pub struct ModuleCode {
 impl ModuleCode {
     /// An image becomes a file in `dir`. Blocks.
     pub fn of(digest: Digest, module: Bytes, dir: &Path) -> Result<Self, ModuleError> {
-        let is_interpreter = split::note(&module, sdk::SECTION).is_some_and(is_interpreted);
+        let declared = ModuleProperties::declared(&module)?;
+        let properties = declared.unwrap_or_else(|| ModuleProperties::of_sdk(&sdk::sdk(&module)));
+        let is_interpreter = split::note(&module, sdk::SECTION).is_some_and(sdk::is_interpreted);
         let mut unused = None;
         let parts = if is_interpreter {
             unused = split::note(&module, validate::UNUSED).map(Arc::<str>::from);
@@ -45,14 +51,28 @@ impl ModuleCode {
             split::split(&module)
         };
         let Some((code, data)) = parts else {
-            return Ok(Self { bytes: module.clone(), digest, memory: None, unused: None });
+            return Ok(Self {
+                bytes: module.clone(),
+                digest,
+                memory: None,
+                declared,
+                properties,
+                unused: None,
+            });
         };
         let memory = Some(Arc::new(InitialMemory {
             declared_bytes: data.declared_bytes,
             bytes: data.memory_bytes,
             content: content_of(&data, dir)?,
         }));
-        Ok(Self { digest: Digest::of(&code), bytes: code.into(), memory, unused })
+        Ok(Self {
+            digest: Digest::of(&code),
+            bytes: code.into(),
+            memory,
+            declared,
+            properties,
+            unused,
+        })
     }
 
     /// The facts about the whole module, given those that the validator has found for the code. Blocks.
@@ -79,7 +99,5 @@ fn content_of(data: &InitialData<'_>, dir: &Path) -> Result<InitialContent, Modu
             }
         }
     }
-    let segments = data.segments.iter();
-    let copies = segments.map(|(address, bytes)| (*address, Bytes::copy_from_slice(bytes)));
-    Ok(InitialContent::Copied(copies.collect()))
+    Ok(InitialContent::Copied(data.joined_segments()))
 }

@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use wasmtime::{LinearMemory, MemoryCreator, MemoryType};
 
 use crate::image::Image;
@@ -20,7 +19,7 @@ pub struct InitialMemory {
 pub enum InitialContent {
     Shared(Arc<Image>),
     /// Segments with their addresses. Little data is not worth a mapping, and the counting of its written pages.
-    Copied(Vec<(usize, Bytes)>),
+    Copied(Vec<(usize, Vec<u8>)>),
 }
 
 impl InitialMemory {

@@ -63,6 +63,28 @@ impl InitialData<'_> {
         let span_max = (limits::IMAGE_SPAN_FACTOR_MAX * bytes).min(limits::IMAGE_SPAN_BYTES_MAX);
         bytes >= limits::IMAGE_BYTES_MIN && self.span_bytes() <= span_max
     }
+
+    /// wasmtime would compile one function with code for each segment. Go's linker writes tens of thousands of them, and
+    /// that function would take several times as long as all others together.
+    fn is_costly_to_compile(&self) -> bool {
+        self.segments.len() > limits::COMPILED_SEGMENTS_MAX
+    }
+
+    /// A copy in which close neighbours are one segment, so that an instance starts with few large copies.
+    pub fn joined_segments(&self) -> Vec<(usize, Vec<u8>)> {
+        let mut joined: Vec<(usize, Vec<u8>)> = Vec::new();
+        for &(address, bytes) in &self.segments {
+            if let Some((start, last)) = joined.last_mut()
+                && address <= *start + last.len() + limits::SEGMENT_GAP_BYTES_MAX
+            {
+                last.resize(address - *start, 0);
+                last.extend_from_slice(bytes);
+            } else {
+                joined.push((address, bytes.to_vec()));
+            }
+        }
+        joined
+    }
 }
 
 /// The initial sizes of a component's memories, in bytes.
@@ -115,13 +137,15 @@ impl MemorySizes {
     }
 }
 
-/// The component without its largest data, and that data. `None` if it has none that instances can share.
+/// The component without its largest data, and that data. `None` if the data is best left to wasmtime.
 pub fn split(component: &[u8]) -> Option<(Vec<u8>, InitialData<'_>)> {
     let outer = sections(component)?;
     let modules = outer.iter().enumerate().filter(|(_, (id, _))| *id == CORE_MODULE);
     let (position, (_, module)) = modules.max_by_key(|(_, (_, module))| data_bytes(module))?;
     let inner = sections(module)?;
-    let data = initial_data(&inner).filter(InitialData::is_worth_sharing)?;
+    let data = initial_data(&inner).filter(|data| {
+        data.is_worth_sharing() || data.is_costly_to_compile() && data.may_be_copied()
+    })?;
     if MemorySizes::beside(data.memory_bytes, &outer)?.defined.contains(&data.memory_bytes) {
         return None;
     }

@@ -166,6 +166,27 @@ fn another_program_of_an_interpreter_needs_no_compiler_and_has_its_own_memory() 
 }
 
 #[test]
+fn data_with_many_segments_does_not_reach_the_compiler() {
+    let scattered = |letter: char| {
+        // The gaps grow, so only the first segments are joined.
+        let mut segments = String::new();
+        let mut checks = String::new();
+        for number in 1..200 {
+            let address = START + number * number;
+            segments += &format!(r#"(data (i32.const {address}) "{letter}")"#);
+            checks += &expect(address, b'a');
+            checks += &expect(address + 1, 0);
+        }
+        let guest = Guest::new().with("memory", "20").with_items(&segments);
+        guest.with("handle", &format!("{checks} (i32.const 16)")).component()
+    };
+    let dir = tempfile::tempdir().expect("a directory");
+    let engine = engine_after(scattered('b'), dir.path());
+    assert!(runs(&load(&engine, scattered('a')).expect("loads")));
+    assert!(!runs(&load(&engine, scattered('b')).expect("loads")));
+}
+
+#[test]
 fn the_whole_memory_of_an_interpreter_counts() {
     let component = load(&engine(), interpreter(b'A', "A")).expect("loads");
     assert!(start(&component, 16 * MIB).memory_bytes() >= usize::from(b'A') * WASM_PAGE_BYTES);

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use wasmparser::{Chunk, Parser, Payload};
 
 use crate::contract::{Description, EntityType, Interfaces, Setting};
+use crate::properties::append_section;
 
 const SECTION: &str = "stead:handler";
 
@@ -70,11 +71,7 @@ impl WasiHandlerOptions {
     /// The last section counts.
     pub fn append_to(&self, module: &mut Vec<u8>) {
         let json = serde_json::to_vec(self).unwrap_or_default();
-        let section = [&[SECTION.len() as u8], SECTION.as_bytes(), &json].concat();
-        module.push(0);
-        // Protobuf's varint is WebAssembly's LEB128.
-        prost::encoding::encode_varint(section.len() as u64, module);
-        module.extend(section);
+        append_section(module, SECTION, &json);
     }
 
     pub(crate) fn description(&self, interfaces: Interfaces) -> Description {

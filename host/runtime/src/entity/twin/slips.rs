@@ -9,7 +9,7 @@ use stead_registry::Kind;
 use stead_registry::key::KeyReader;
 use stead_wasm::{Answer, Instance, StateChange, TimerChange, Trail, slips, twins};
 
-/// After a picture with this payload, a value entity in Python prints its slips. The SDKs of earlier releases ignore it.
+/// After a picture with this payload, a value entity in Python or Go prints its slips. The SDKs of earlier releases ignore it.
 const WATCH_SLIPS: &[u8] = b"watch-slips";
 
 /// The state of an entity around a command.
@@ -30,7 +30,7 @@ impl Twin<'_> {
             outcome.timers.iter().filter_map(|change| self.slip_of_timer(change)).collect();
         let change = match &outcome.state_change {
             StateChange::Update(state) => {
-                lines.extend(self.slips_of_python_update(handled).unwrap_or_default());
+                lines.extend(self.slips_of_update(handled).unwrap_or_default());
                 self.change_of_value(handled.before, state)
             }
             StateChange::None if !outcome.events.is_empty() => {
@@ -64,9 +64,9 @@ impl Twin<'_> {
         ))
     }
 
-    /// Python's components have no export that begins the search for slips, so a twin repeats the command.
-    fn slips_of_python_update(&self, handled: &HandledByLive<'_>) -> Option<Vec<String>> {
-        if !self.is_interpreted() || twins::is_typescript(&self.service.module.sdk) {
+    /// Only TypeScript has an export that begins the search for slips, so elsewhere a twin repeats the command.
+    fn slips_of_update(&self, handled: &HandledByLive<'_>) -> Option<Vec<String>> {
+        if !self.has_state_checks() || twins::is_typescript(&self.service.module.sdk) {
             return None;
         }
         let mut twin = self.fold(&self.fresh(0).ok()?, handled.before).ok()?;
@@ -92,7 +92,7 @@ impl Twin<'_> {
         let before = self.outline(&mut twin);
         twin.apply(events).ok()?;
         let after = self.outline(&mut twin);
-        if self.is_interpreted() && twin.snapshot().is_ok() {
+        if self.has_state_checks() && twin.snapshot().is_ok() {
             lines.extend(marked_lines(&mut twin));
         }
         Some(Change { before: before?, after: after? })
@@ -100,7 +100,7 @@ impl Twin<'_> {
 
     /// None for a Rust entity without snapshots.
     fn outline(&self, twin: &mut Instance) -> Option<StateOutline> {
-        if self.is_interpreted() {
+        if self.has_state_checks() {
             return Some(StateOutline::of_fields(&fields_as_json(twin).ok()??));
         }
         self.outline_of(&twin.snapshot().ok()??)
@@ -112,7 +112,9 @@ impl Twin<'_> {
     }
 
     fn way_to_new_state(&self) -> &'static str {
-        if !twins::is_typescript(&self.service.module.sdk) {
+        if self.is_go() {
+            "compute the response in stead.ReplyWith"
+        } else if !twins::is_typescript(&self.service.module.sdk) {
             "compute the response in ctx.reply_with"
         } else if self.service.kind == Kind::Value {
             "read ctx.state after ctx.update"

@@ -41,12 +41,17 @@ impl Twin<'_> {
         if fields.is_some() && self.service.share > 1 {
             self.find_leak(&self.fresh(0)?, &after)?;
         }
+        if handled.response.as_ref().is_ok_and(|outcome| !outcome.events.is_empty())
+            && let Some(failure) = self.find_unsteady_fold(&after)
+        {
+            return Err(failure);
+        }
         // A comparison with the clock may agree with the present at only one of these times.
         for now_ms in [handled.command.now_ms + limits::TWIN_LATER_MS, 0] {
             self.compare_states(&after, fields.as_ref(), now_ms)?;
         }
         // An SDK without pictures seeds its random numbers once, so its answers may differ.
-        if fields.is_some() || !self.is_interpreted() {
+        if fields.is_some() || !self.has_state_checks() {
             self.compare_answers(handled)?;
         }
         Ok(())
@@ -107,8 +112,11 @@ impl Twin<'_> {
         let differs = |mut twin: Instance, command: &Command| -> Result<bool, Failure> {
             let again = twin.handle(command)?;
             // A generator in Rust is seeded at its first use, and goes on from there.
-            let is_by_chance = !self.is_interpreted() && twin.has_drawn_random();
-            Ok(!is_by_chance && !twins::look_alike(response, &again))
+            let is_by_chance = !self.has_state_checks() && twin.has_drawn_random();
+            if is_by_chance || twins::look_alike(response, &again) {
+                return Ok(false);
+            }
+            Ok(!self.is_outcome_random(handled)?)
         };
         let found = |what: &str| {
             Err(Failure::Diverged {
@@ -116,9 +124,11 @@ impl Twin<'_> {
             })
         };
         if differs(loaded()?, command)? {
+            let hint =
+                if self.is_go() { "; a handler takes random numbers from ctx.Rand" } else { "" };
             return found(&format!(
                 "after the entity is loaded again, so it reads a global or another variable that is \
-                 not stored; {}",
+                 not stored; {}{hint}",
                 self.rule()
             ));
         }
