@@ -6,6 +6,8 @@
 //!
 //! A module without actions imports only the host's interface for output.
 
+mod vector_flags;
+
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,6 +20,8 @@ use crate::build::tools::{self, ToolMessages, output, require_target, tool};
 use crate::build::{BuildOptions, write};
 use crate::project::Project;
 use crate::static_files;
+use stead_wasm::properties::ModuleProperties;
+use vector_flags::CargoSettings;
 
 const TARGET: &str = "wasm32-unknown-unknown";
 /// Its linker produces a component.
@@ -57,10 +61,14 @@ pub async fn build(
     progress("encoding the component");
     let bytes =
         fs::read(&module).with_context(|| format!("{} cannot be read", module.display()))?;
-    let component = match package.target {
+    let mut component = match package.target {
         WASI_TARGET => require_world(&bytes).map(|()| bytes)?,
         _ => encode(&bytes)?,
     };
+    if package.computes {
+        ModuleProperties { computes: true, ..ModuleProperties::default() }
+            .append_to(&mut component);
+    }
 
     let out = options.out.clone().unwrap_or_else(|| package.default_out());
     write(&out, &component, &static_files::section(project, &out).await?)?;
@@ -73,6 +81,8 @@ struct Package {
     manifest: PathBuf,
     target: &'static str,
     target_dir: PathBuf,
+    /// It has only actions, and asks for the processor's own arithmetic.
+    computes: bool,
 }
 
 impl Package {
@@ -102,7 +112,14 @@ impl Package {
                 "package.metadata.stead.target of {name} is {other}; choose {TARGET} or {WASI_TARGET}"
             ),
         };
-        Ok(Self { name, manifest, target, target_dir })
+        let computes = match &package["metadata"]["stead"]["compute"] {
+            Value::Null => false,
+            Value::Bool(computes) => *computes,
+            other => {
+                bail!("package.metadata.stead.compute of {name} is {other}; write true or false")
+            }
+        };
+        Ok(Self { name, manifest, target, target_dir, computes })
     }
 
     fn default_out(&self) -> PathBuf {
@@ -131,6 +148,7 @@ async fn compile(dir: &Path, package: &Package, options: &BuildOptions) -> anyho
     // cdylib without other crate types can be optimised as a whole.
     cargo.args(["rustc", "--lib", "--crate-type", "cdylib", "--release"]);
     cargo.args(["--target", package.target]);
+    CargoSettings::read(dir).add_vector_flags(&mut cargo, package.target, package.computes);
     cargo.arg("--message-format=json-render-diagnostics");
     if !options.features.is_empty() {
         cargo.args(["--features", &options.features.join(",")]);
@@ -223,6 +241,16 @@ mod tests {
         fs::create_dir(dir.path().join("src")).unwrap();
         fs::write(dir.path().join("src/main.rs"), "fn main() {}").unwrap();
         assert!(built(dir.path()).await.contains("the package cart has no library"));
+    }
+
+    #[tokio::test]
+    async fn compute_must_be_a_boolean() {
+        let dir = tempfile::tempdir().unwrap();
+        let manifest = "[package]\nname = 'cart'\nmetadata.stead.compute = 'yes'\n[lib]\npath = 'lib.rs'\n[workspace]";
+        fs::write(dir.path().join("Cargo.toml"), manifest).unwrap();
+        assert!(
+            built(dir.path()).await.contains(r#"compute of cart is "yes"; write true or false"#)
+        );
     }
 
     #[test]
