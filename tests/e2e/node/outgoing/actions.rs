@@ -32,6 +32,23 @@ async fn a_request_that_could_have_a_body_says_that_it_has_none() {
 }
 
 #[tokio::test]
+async fn an_upload_of_rust_arrives_whole_and_needs_a_grant() {
+    let host = options().start().await;
+    let server = Server::start(None, |_, _| response(201, &[], "tea")).await;
+    let other = Server::empty(None).await;
+    deploy(&host, WASI, &[&server.origin]).await;
+    let upload = |to: &Server| json!({"method": "PUT", "url": format!("{}/uploaded", to.origin), "body": TEA});
+    let answer = fetch(&host, upload(&server)).await.ok();
+    assert_eq!((&answer["status"], &answer["body"]), (&json!(201), &json!(TEA)));
+    let seen = server.last();
+    assert_eq!(seen.header("transfer-encoding"), Some("chunked"));
+    assert!(seen.body == "tea".repeat(3_000_000), "{} other bytes have arrived", seen.body.len());
+
+    assert_ne!(fetch(&host, upload(&other)).await.status, 200);
+    assert!(other.seen().is_empty());
+}
+
+#[tokio::test]
 async fn fetch_mends_a_request_as_a_browser_does() {
     let (host, server) = (options().start().await, Server::empty(None).await);
     deploy(&host, FETCH, &[&server.origin]).await;

@@ -2,7 +2,7 @@
 //! builds this guest for wasm32-wasip2.
 //!
 //! For a path with `/after-computing` it becomes a long call first. For one that ends with `/with-the-sdk` it uses
-//! `stead:function/http`.
+//! `stead:function/http`, and for `/uploaded` it streams the body.
 
 mod api {
     stead_sdk::include_proto!("com.example.bridge");
@@ -32,11 +32,31 @@ impl HttpBridge for Bridge {
             let answer = ctx.fetch(stead_sdk::HttpRequest::new(request.method, request.url))?;
             return ctx.reply(HttpResponse { status: answer.status.into(), ..Default::default() });
         }
+        if request.url.ends_with("/uploaded") {
+            return upload(ctx, request);
+        }
         match outgoing::fetch(request) {
             Ok(response) => ctx.reply(response),
             Err(error) => reject!(Unavailable, "{error}"),
         }
     }
+}
+
+/// Sends the body three million times.
+fn upload(ctx: &mut Context<Bridge>, request: HttpRequest) -> Outcome<Bridge, HttpResponse> {
+    let mut upload = ctx.upload(stead_sdk::HttpRequest::new(request.method, request.url))?;
+    let piece = request.body.repeat(100_000);
+    for _ in 0..30 {
+        if !upload.write(&piece)? {
+            break;
+        }
+    }
+    let mut response = upload.finish()?;
+    let mut body = Vec::new();
+    while let Some(piece) = response.next()? {
+        body.extend(piece);
+    }
+    ctx.reply(HttpResponse { status: response.status.into(), body, ..Default::default() })
 }
 
 #[cfg(target_os = "wasi")]
