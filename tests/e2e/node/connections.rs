@@ -21,6 +21,21 @@ async fn closes_dropped(host: &Host, reason: &str, count: u64) {
 }
 
 #[tokio::test]
+async fn a_name_in_place_of_an_id_is_logged_but_the_id_of_a_closed_connection_is_not() {
+    let host = Host::with_guest(GUEST).await;
+    let room = Room::at(&host, "a");
+    let mut ada = room.join("ada").await;
+    let closed = "01a2b3c4d5e600000123456789abcdef";
+    for (order, to) in [("tell-id", "ada"), ("tell-id", closed), ("except-id", "bob")] {
+        room.run(json!({"order": order, "to": to, "text": order})).await;
+    }
+    ada.hears("except-id").await;
+    let logs = host.stead(&["logs"]).await.ok().stdout;
+    assert_eq!(logs.matches("is not the id of a connection").count(), 2, "{logs}");
+    assert!(logs.contains(r#""ada" is not"#) && logs.contains(r#""bob" is not"#), "{logs}");
+}
+
+#[tokio::test]
 async fn commands_send_to_one_connection_or_to_all_and_list_them() {
     let host = Host::with_guest(GUEST).await;
     for service in ["Rooms", "ValueRooms"] {
