@@ -215,8 +215,8 @@ impl RunningCall {
                 self.link.let_finish();
                 Ok(None)
             }
-            Ok(Some(Err(status))) => Err(self.gone(status)),
-            Err(_) => Err(self.gone(idle_for("sent nothing"))),
+            Ok(Some(Err(status))) => Err(self.request_broken(status)),
+            Err(_) => Err(self.request_broken(idle_for("sent nothing"))),
         };
         *input = None;
         end
@@ -255,6 +255,18 @@ impl RunningCall {
             }
             Err(_) => Ok(Err(self.gone(idle_for("read nothing")))),
         }
+    }
+
+    /// The contract tells the guest no reason, so its own errors would blame the caller's absence.
+    fn request_broken(&self, status: Status) -> CallerGone {
+        if status.code != Code::Cancelled {
+            let text = format!(
+                "the host has ended the request, which the code sees as a caller that is gone: {}\n",
+                status.message
+            );
+            self.request.add_output("", Some(text));
+        }
+        self.gone(status)
     }
 
     fn gone(&self, status: Status) -> CallerGone {

@@ -81,6 +81,8 @@ async fn oversized_and_broken_bodies_are_refused() {
             assert_eq!(echoed.collect().await.is_ok(), length == 4);
         }
     }
+    let logs = host.stead(&["logs"]).await.ok().stdout;
+    has(&logs, "a caller that is gone: the request's body has more than 10 bytes");
     // The handler runs already when it meets what follows such a chunk.
     let chunk = format!("80000\r\n{}\r\n", "x".repeat(0x80000));
     for line in ["POST /web/count", "POST /count"] {
