@@ -1,9 +1,10 @@
-//! The seeds of CI.
+//! The seeds of CI, and histories that have failed before.
 
 use stead_tests::releases::stores::StoreKind;
 
 use crate::features::operations;
 use crate::generator::generate;
+use crate::history::History;
 use crate::run::check;
 
 /// The first has jumps, so it runs on the real clock. For that clock, choose seeds that leave no long backoff behind.
@@ -25,6 +26,19 @@ fn sqlite() {
 #[test]
 fn postgres() {
     check_all(StoreKind::Postgres, POSTGRES);
+}
+
+#[test]
+fn a_workflow_that_ends_between_two_runs_drops_no_step() {
+    let text = "set STEAD_TEST_SMALL_LIMITS 1
+        set STEAD_PURGE_AFTER 0s
+        set STEAD_EFFECT_TRIES 4
+        1 pause
+        2 start-saga anew
+        3 act cancel
+        4 start-saga anew
+        5 act terminate";
+    check(StoreKind::Sqlite, "between-runs", &History::parse(text).expect("a history"), 0);
 }
 
 #[test]

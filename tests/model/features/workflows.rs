@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use stead_common::account::DropReason;
 
-use crate::expected::{Call, Sender};
+use crate::expected::{Call, Duty, Sender};
 use crate::nodes::{Request, number, text};
 use crate::operation::Argument::OneOf;
 use crate::operation::{Feature, Invariant, Operation};
@@ -63,7 +63,12 @@ fn act(world: &mut World, arguments: &[&str]) {
         let is_stored = events
             .iter()
             .any(|it| it["json"]["reason"] == reason || it["json"]["message"] == reason);
-        if !["retry", "resume"].contains(&verb) && (is_stored || response.is_transient()) {
+        if is_stored && has_ended_between_runs(&events) {
+            // Only the next run would have made the call, so there is nothing to drop.
+            let call = world.call(id);
+            call.duty = Duty::MustNot;
+            call.is_accountable = false;
+        } else if !["retry", "resume"].contains(&verb) && (is_stored || response.is_transient()) {
             let reason =
                 if verb == "cancel" { DropReason::Cancellation } else { DropReason::Operator };
             world.call(id).drop_for(reason);
@@ -73,6 +78,15 @@ fn act(world: &mut World, arguments: &[&str]) {
             world.violate("each act is in the history", &format!("saga/{id} lacks its {verb}"));
         }
     }
+}
+
+/// A timer begins the next run, and a pause holds timers back.
+fn has_ended_between_runs(events: &[Value]) -> bool {
+    let has = |name: &str| {
+        events.iter().any(|event| event["type"] == format!("stead.workflow.v1.{name}"))
+    };
+    let has_ended = matches!(state_of(events), Some("CANCELLED" | "TERMINATED"));
+    has_ended && has("Continuing") && !has("Continued") && !has("StepScheduled")
 }
 
 fn all_end(world: &mut World) -> Vec<String> {
