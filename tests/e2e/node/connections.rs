@@ -127,7 +127,8 @@ async fn a_slow_reader_delays_nobody_and_is_told_that_it_has_missed_messages() {
     let mut slow = Member::at(&host, "/rooms/a?name=slow", &protocols).await.accepted().await;
     let mut quick = Member::at(&host, "/rooms/a?name=quick", &protocols).await.accepted().await;
     let text = "x".repeat(32 * 1024);
-    for _ in 0..24 {
+    // Each round has 1 MiB. Together they exceed a burst and the buffers of the socket.
+    for _ in 0..80 {
         room.run(json!({"order": "shout", "text": text, "count": 32})).await;
         for _ in 0..32 {
             assert!(sockets::next(&mut quick.0).await.len() > text.len());
