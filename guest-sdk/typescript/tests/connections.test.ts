@@ -66,6 +66,26 @@ function occupied() {
 
 const heard = (connection): string[] => connection.take().map(({ text }) => text);
 
+test("a later message gets the nested key and the checked fields of the opening", () => {
+  const Seat = message("test.Seat", () => [
+    [1, "note", Note],
+    [2, "user", "string"],
+  ]);
+  const Seats = service("test.Seats", { sit: ["Sit", Seat, Seat, "both", "", "note.id", "", "user"] });
+  class Bench {
+    sitOpened() {}
+    sit(_ctx, seat) {
+      return seat;
+    }
+    sitClosed() {}
+  }
+  value(Bench, { service: Seats, journal: "bench", state: Note });
+  const ada = valueScenario(Bench, "a").connect("sit", { note: { id: "a", text: "first" }, user: "ada" });
+  ada.send({});
+  expect(ada.take()).toMatchObject([{ note: { id: "a", text: "" }, user: "ada" }]);
+  expect(() => ada.send({ note: { id: "b" } })).toThrow("note.id names another entity");
+});
+
 test("messages and timers reach the connections of one method, and a reply comes last", () => {
   const { room, ada, bob, spy } = occupied();
   ada.send({ text: "later" });

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { create, fromBinary } from "@bufbuild/protobuf";
-import { FieldOptionsSchema, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
+import { FieldOptionsSchema, FileDescriptorSetSchema, MethodOptionsSchema } from "@bufbuild/protobuf/wkt";
 import { Duration, eventSourced } from "@stead/sdk";
 import { Struct } from "@stead/sdk/google";
 import { service } from "@stead/sdk/protobuf";
@@ -33,6 +33,28 @@ test("names that JavaScript cannot have are changed, or refused by name", () => 
   expect(files.get("a.js")!.match(/(?<=export const )\S+/g)).toEqual(["delete$", "A_B$2", "A", "A_B"]);
   expect(files.get("a.d.ts")).toContain('"2fa": boolean');
   expect(() => generated("a.proto", { name: "A", field: [flag("a_b", 1), flag("aB", 2)] })).toThrow("a_b and aB are both aB");
+});
+
+test("a connection knows the field that its rule compares", () => {
+  const text = (name: string, number: number, more = {}) => ({ name, number, type: 9, label: 1, ...more });
+  const key = fromBinary(FieldOptionsSchema, Uint8Array.of(0x80, 0xe7, 0x18, 1));
+  // `option (stead.allow) = {claims: {equals_field: "user_id"}}`
+  const options = fromBinary(MethodOptionsSchema, Uint8Array.of(0xb2, 0xe7, 0x18, 11, 0x12, 9, 0x1a, 7, ...Buffer.from("user_id")));
+  const method = [{ name: "Join", inputType: ".stead.In", outputType: ".stead.In", clientStreaming: true, serverStreaming: true, options }];
+  const file = {
+    name: "a.proto",
+    package: "stead",
+    syntax: "proto3",
+    messageType: [
+      { name: "In", field: [text("room", 1, { options: key }), text("user_id", 2)] },
+      { name: "Claim", field: [text("equals_field", 3)] },
+      { name: "Allow", field: [text("claims", 2, { type: 11, label: 3, typeName: ".stead.Claim" })] },
+    ],
+    extension: [text("allow", 50806, { type: 11, typeName: ".stead.Allow", extendee: ".google.protobuf.MethodOptions" })],
+    service: [{ name: "S", method }],
+  };
+  const files = generate(create(FileDescriptorSetSchema, { file: [MethodOptionsSchema.file.proto, file as never] }));
+  expect(files.get("a.js")).toContain('"both", "", "room", "", "userId"]');
 });
 
 test("a method knows the key of its request, also within another message", () => {

@@ -17,6 +17,7 @@ import {
   ScalarType,
 } from "@bufbuild/protobuf";
 import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
+import { checkedPaths } from "./checked-fields.js";
 import { Comments } from "./comments.js";
 import { Failure } from "./failure.js";
 import { headOf } from "./folder.js";
@@ -212,7 +213,10 @@ class FileWriter {
       const [input, output] = [this.refer(method.input), this.refer(method.output)];
       const key = keyPaths(method.input).join(" ");
       const isUnordered = role === "query" || method.idempotency === NO_SIDE_EFFECTS || (untilEnded && getOption(method, untilEnded));
-      const more = key ? `, "${streams}", "${role ?? ""}", "${key}"${isUnordered ? ', "unordered"' : ""}` : role ? `, "", "${role}"` : streams && `, "${streams}"`;
+      const checked = streams === "both" ? checkedPaths(method, this.registry).join(" ") : "";
+      let afterKey = isUnordered ? ', "unordered"' : "";
+      if (checked) afterKey = `${afterKey || ', ""'}, "${checked}"`;
+      const more = key ? `, "${streams}", "${role ?? ""}", "${key}"${afterKey}` : role ? `, "", "${role}"` : streams && `, "${streams}"`;
       js.push(`  ${property(method.localName)}: ["${method.name}", ${input}, ${output}${more}],\n`);
       const traits = [
         ...(streams === "in" || streams === "both" ? ["readonly streamsRequest: true"] : []),

@@ -4,10 +4,10 @@ import { Call } from "../call.js";
 import type { Init, MessageType, Method, Role, Service } from "./types.js";
 
 /**
- * Name in the .proto, request, response, what streams (`in`, `out` or `both`), the role in a workflow, the entity key, and
- * `unordered` if the method only reads, or waits for later commands.
+ * Name in the .proto, request, response, what streams (`in`, `out` or `both`), the role in a workflow, the entity key,
+ * `unordered` if the method only reads, or waits for later commands, and the checked fields of a connection.
  */
-export type MethodDeclaration = readonly [string, MessageType<any>, MessageType<any>, ("in" | "out" | "both" | "")?, (Role | "")?, string?, "unordered"?];
+export type MethodDeclaration = readonly [string, MessageType<any>, MessageType<any>, ("in" | "out" | "both" | "")?, (Role | "")?, string?, ("unordered" | "")?, string?];
 
 /** The methods whose calls a client sends to each entity in order, by `service/method`. */
 export const orderedMethods = new Map<string, Method>();
@@ -24,7 +24,7 @@ export function keyOf({ entityKey, request }: Method, payload: Uint8Array): [fie
 /** Declares a service, by the names of its methods in TypeScript. */
 export function service<S extends Service>(name: S["$type"], methods: Record<string, MethodDeclaration>): S {
   const made: Record<string, unknown> = { $type: name };
-  for (const [key, [method, request, response, streams, role, entityKey, unordered]] of Object.entries(methods)) {
+  for (const [key, [method, request, response, streams, role, entityKey, unordered, checkedFields]] of Object.entries(methods)) {
     const call = (message: Init<object>) => new Call(name, method, request.encode(message), response);
     made[key] = Object.assign(call, {
       service: name,
@@ -36,6 +36,7 @@ export function service<S extends Service>(name: S["$type"], methods: Record<str
       streamsResponse: streams === "out" || streams === "both",
       ...(role && { role }),
       ...(entityKey && { entityKey }),
+      ...(checkedFields && { checkedFields }),
     }) satisfies Method;
     if (entityKey && !unordered) orderedMethods.set(`${name}/${method}`, made[key] as Method);
   }

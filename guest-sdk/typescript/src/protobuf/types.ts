@@ -70,6 +70,8 @@ export interface Method<I extends object = any, O extends object = any> {
   readonly role?: Role;
   /** The paths of the request's key fields, with spaces between them: `tenant order.id`. */
   readonly entityKey?: string;
+  /** The same for the fields that a connection's access rule and limit read. */
+  readonly checkedFields?: string;
 }
 
 /** A protobuf service: its methods by their names in TypeScript, and `$type`, its full name. */

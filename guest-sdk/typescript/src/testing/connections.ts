@@ -123,6 +123,8 @@ export interface MayBeRejected {
   readonly rejection: Rejection | undefined;
 }
 
+type Fields = Record<string, unknown>;
+
 type ConnectionTurn = "opened" | "message" | "closed";
 
 /** A client's end of a connection in a scenario. `I` is its request, and `O` the outcome of a command. */
@@ -130,8 +132,7 @@ export class TestConnection<I, O extends MayBeRejected> {
   /** The outcome of the opening. */
   readonly opened: O;
   private readonly held: Held;
-  /** The opening's key fields at the top level, which the host fills into later messages. */
-  private readonly key: Record<string, unknown>;
+  private readonly opening: Fields;
 
   /** Of the SDK: use `connect` of a scenario. */
   constructor(
@@ -140,8 +141,7 @@ export class TestConnection<I, O extends MayBeRejected> {
     opening: object,
     private readonly command: (id: string, turn: ConnectionTurn, request: object) => O,
   ) {
-    const fields = method.entityKey?.split(" ") ?? [];
-    this.key = Object.fromEntries(Object.entries(opening).filter(([field]) => fields.includes(field)));
+    this.opening = this.copy(opening);
     this.held = all.add(method.method, () => this.run("closed", {}));
     this.opened = this.run("opened", opening);
   }
@@ -162,11 +162,12 @@ export class TestConnection<I, O extends MayBeRejected> {
   /** Runs a message. Its rejection ends the connection. */
   send(message: I): O {
     this.requireOpen();
-    const filled = { ...message } as Record<string, unknown>;
-    for (const [field, value] of Object.entries(this.key)) {
-      filled[field] ||= value;
-      if (filled[field] !== value) throw new Error(`${field} names another entity than the opening; leave it out`);
+    const filled = this.copy(message ?? {});
+    for (const path of this.method.entityKey?.split(" ") ?? []) {
+      const isSame = fillField(filled, this.opening, path.split("."));
+      if (!isSame) throw new Error(`${path} names another entity than the opening; leave it out`);
     }
+    for (const path of this.method.checkedFields?.split(" ") ?? []) fillField(filled, this.opening, path.split("."));
     return this.run("message", filled);
   }
 
@@ -180,6 +181,10 @@ export class TestConnection<I, O extends MayBeRejected> {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- a scenario knows the class, and not the service's types
   take(): any[] {
     return this.held.inbox.splice(0).map((payload) => this.method.response.decode(payload));
+  }
+
+  private copy(request: object): Fields {
+    return this.method.request.decode(this.method.request.encode(request)) as Fields;
   }
 
   private requireOpen(): void {
@@ -200,6 +205,17 @@ export class TestConnection<I, O extends MayBeRejected> {
     all.runCloses();
     return outcome;
   }
+}
+
+/** Gives a field that the message leaves out the opening's value, as a host does. Returns whether both agree then. */
+function fillField(message: Fields, opening: Fields, [name = "", ...inner]: string[]): boolean {
+  if (inner.length === 0) {
+    message[name] ||= opening[name];
+    return message[name] === opening[name];
+  }
+  if (!opening[name] && !message[name]) return true;
+  message[name] ??= {};
+  return fillField(message[name] as Fields, (opening[name] ?? {}) as Fields, inner);
 }
 
 function end(held: Held, phase: Held["phase"], error: Rejection | undefined): void {
