@@ -25,7 +25,8 @@ pub const PARENTS: [&str; 2] = ["examples", "tests/guests"];
 /// Tests count the instructions of these, so they are always built as users build them.
 const WITH_BUDGETS: [&str; 2] = [CART, "tck-every-kind"];
 /// With other settings than those of `stead build`, cargo would compile all build dependencies again.
-const RELEASE_PROFILE: [(&str, &str); 4] = [
+const RELEASE_PROFILE: [(&str, &str); 5] = [
+    ("CARGO_BUILD_RUSTFLAGS", "-Ctarget-feature=+simd128"),
     ("CARGO_PROFILE_RELEASE_LTO", "fat"),
     ("CARGO_PROFILE_RELEASE_PANIC", "abort"),
     ("CARGO_PROFILE_RELEASE_STRIP", "debuginfo"),
