@@ -7,6 +7,7 @@ mod browsers;
 mod clients;
 mod clusters;
 mod conformance;
+mod embeddings;
 mod failover;
 mod install;
 mod languages;

@@ -8,7 +8,7 @@ use clap::Args;
 
 use crate::languages::typescript;
 use crate::tools::programs;
-use crate::{cargo, clients, dist, guests, pgo, steps, test, tools};
+use crate::{cargo, clients, dist, embedder, guests, pgo, steps, test, tools};
 
 #[derive(Args)]
 pub struct BenchArgs {
@@ -24,6 +24,9 @@ pub struct BenchArgs {
     /// Compare code that computes in TypeScript and Python with Node and CPython instead
     #[arg(long, group = "part")]
     compute: bool,
+    /// Compare a pretrained model with onnxruntime, and a product of matrices with native code, instead
+    #[arg(long, group = "part")]
+    inference: bool,
     /// Measure the processor time, WAL and stored bytes of a command on PostgreSQL instead
     #[arg(long, group = "part")]
     sizing: bool,
@@ -95,7 +98,7 @@ pub struct BenchArgs {
     #[arg(long, conflicts_with = "simulate")]
     pgo: bool,
     /// Page whose table is replaced [default: docs/reference/benchmarks.md for commands, --peers,
-    /// --compute, --sizing, --atomic, --web, --rooms, --edits, --nodes and --languages;
+    /// --compute, --inference, --sizing, --atomic, --web, --rooms, --edits, --nodes and --languages;
     /// else docs/internals/measurements.md]
     #[arg(long)]
     out: Option<PathBuf>,
@@ -151,6 +154,9 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         typescript::install()?;
         install_peers()?;
         install_python_peer()?;
+    } else if args.inference {
+        guests::build(&stead, &["matrices"])?;
+        embedder::build(&stead)?;
     } else if args.sizing {
         guests::build(&stead, &[guests::CART, "shopping-cart-ts"])?;
     } else if args.instructions {
@@ -192,6 +198,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--peers", args.peers),
             ("--writes", args.writes),
             ("--compute", args.compute),
+            ("--inference", args.inference),
             ("--sizing", args.sizing),
             ("--atomic", args.atomic),
             ("--web", args.web),

@@ -9,7 +9,7 @@ use std::process::Command;
 use crate::languages::{python, typescript};
 use crate::test::skips;
 use crate::tools::programs;
-use crate::{cargo, clients, steps, tools};
+use crate::{cargo, clients, embedder, steps, tools};
 
 pub fn run() -> anyhow::Result<()> {
     steps::title("Checks of Stead");
@@ -19,6 +19,7 @@ pub fn run() -> anyhow::Result<()> {
     steps::all([
         rust::check(),
         steps::run("format", "cargo fmt", "formatted", &mut format),
+        embedder::check_format(),
         deploy(),
         python::check(),
         typescript::check(),

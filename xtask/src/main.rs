@@ -7,6 +7,7 @@ mod clients;
 mod cross;
 mod demo;
 mod dist;
+mod embedder;
 mod guests;
 mod host;
 mod http;

@@ -16,6 +16,7 @@ mod functions;
 mod growth;
 mod grpc_load;
 mod hello;
+mod inference;
 mod instructions;
 mod kafka;
 mod languages;
@@ -56,6 +57,9 @@ struct Arguments {
     /// Compare code that computes with Node.js and CPython instead
     #[arg(long)]
     compute: bool,
+    /// Compare a pretrained model with onnxruntime, and a product of matrices with native code, instead
+    #[arg(long)]
+    inference: bool,
     /// Measure what a command costs a node and PostgreSQL instead
     #[arg(long)]
     sizing: bool,
@@ -272,6 +276,7 @@ async fn measure(
         return Ok(own_table);
     }
     let (results, name) = match arguments {
+        Arguments { inference: true, .. } => (inference::all(settings).await?, Some("inference")),
         Arguments { web: true, .. } => (web::all(settings).await?, Some("web")),
         Arguments { rooms: true, .. } => (rooms::all(settings).await?, Some("rooms")),
         Arguments { edits: true, .. } => (edits::all(settings).await?, Some("edits")),

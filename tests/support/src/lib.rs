@@ -27,6 +27,8 @@ pub mod eventually;
 
 pub mod model;
 
+pub mod embeddings;
+
 pub mod endings;
 
 pub mod together;

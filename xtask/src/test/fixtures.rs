@@ -11,7 +11,7 @@ use super::skips;
 use crate::guests::{self, Purpose};
 use crate::languages::{TYPESCRIPT, python, typescript};
 use crate::tools::programs::{self, Program};
-use crate::{cargo, clients, dist, releases, steps, tools};
+use crate::{cargo, clients, dist, embedder, releases, steps, tools};
 
 pub const HOST: &str = "host";
 /// Among the needs of a suite: the guests in Rust that the default suites use.
@@ -19,7 +19,7 @@ pub const RUST_GUESTS: &str = "rust-guests";
 /// Among the needs of a suite: a host that carries the built TypeScript SDK, for `stead new`.
 pub const HOST_WITH_SDK: &str = "host-with-sdk";
 /// No default suite uses these. They are built if a suite names them, or when a test asks.
-const RARE_GUESTS: [&str; 13] = [
+const RARE_GUESTS: [&str; 15] = [
     "calendars",
     "cart-totals",
     "crossing",
@@ -27,10 +27,12 @@ const RARE_GUESTS: [&str; 13] = [
     "lots",
     "lots-without-view",
     "many-carts",
+    "matrices",
     "readings",
     "sessions",
     "shared-document",
     "shopping-cart-wasip2",
+    "ticket-router",
     "together",
     "topics",
 ];
@@ -62,6 +64,7 @@ pub fn programs_of(name: &str) -> anyhow::Result<Vec<&'static Program>> {
         RUST_GUESTS | "release" => Vec::new(),
         // Without a package of the server, Go builds it, and Go comes from PyPI.
         "nats" | "nats-oldest" => vec![&programs::PYTHON_VENV],
+        embedder::NAME => vec![&programs::PYTHON_VENV],
         "clients" => vec![&programs::NODE, &programs::PYTHON_VENV],
         "kafka" | "kafka-oldest" => vec![&programs::JAVA, &programs::MAVEN],
         "packages" | "python" | "python-packages" => vec![&programs::PYTHON_VENV],
@@ -146,6 +149,10 @@ impl Fixtures {
         match name {
             HOST => self.keep(&cargo::build_host()?).map(drop),
             "clients" => clients::install(),
+            embedder::NAME => {
+                self.prepare(HOST)?;
+                embedder::build(&self.stead())
+            }
             "kafka" => tools::kafka::install(tools::kafka::CURRENT),
             "kafka-oldest" => tools::kafka::install(tools::kafka::OLDEST),
             "nats" => tools::nats::install(&tools::nats::CURRENT),

@@ -330,6 +330,13 @@ pub const SUITES: &[Suite] = &[
         ..LONG
     },
     Suite {
+        name: "embeddings",
+        about: "the ticket router with a model from Hugging Face, compared with onnxruntime",
+        long_tests: &["e2e::embeddings::"],
+        needs: &["embedder", "ticket-router"],
+        ..LONG
+    },
+    Suite {
         name: "long-kills",
         about: "many kills and pauses, and random faults; needs root",
         long_tests: &[
