@@ -101,6 +101,12 @@ async fn dev_serves_a_project_and_its_changes() {
     let dir = rust_project(parent.path(), "tea-shop", &[]).await;
     let source = dir.join("src/lib.rs");
     replace(&source, "= command;", r#"= command; stead_sdk::println!("adding {item}");"#);
+    let only_a_timer = r#"if item == "later" {
+        let look = api::TeaShopClient::get(GetTeaShop { id: "bob".into() });
+        ctx.timer("look").after(std::time::Duration::from_secs(86_400)).command(look);
+        return ctx.reply(TeaShopContents::default());
+    }"#;
+    replace(&source, "= command;", &format!("= command; {only_a_timer}"));
     let mut dev = Dev::start(stead_for_rust(), &dir, &[]);
     let client = dev.client().await;
     let example = dev.says("curl ").await;
@@ -119,6 +125,8 @@ async fn dev_serves_a_project_and_its_changes() {
     replace(&source, "quantity == 0", "quantity == oops");
     dev.says("the code from before still serves").await;
     client.get("/tea-shop/ada").await.ok();
+    // An entity without events must not end the check of what is stored.
+    client.post("/tea-shop/bob/items", &json!({"item": "later"})).await.ok();
     // It cannot read the events of before. The edits arrive at once, or a second build would swallow `reset`.
     let draft = parent.path().join("draft");
     std::fs::copy(&source, &draft).expect("a copy");
@@ -232,7 +240,7 @@ async fn mistakes_with_projects_get_a_sentence() {
         (&["new", "Tea Shop", "--lang", "ts"][..], 2, "use lower-case letters"),
         (&["new", &path, "--lang", "ts"], 2, "use lower-case letters"),
         (&["new", "tea-shop"], 2, "pass --lang ts"),
-        (&["build", &path], 1, "no Cargo.toml, package.json or pyproject.toml"),
+        (&["build", &path], 1, "no Cargo.toml, package.json, pyproject.toml or go.mod"),
         (&["dev", "nowhere"], 1, "there is no folder nowhere"),
         (&["token", "ada", "--claim", "staff"], 2, "write it as NAME=VALUE"),
         (&["generate", "nowhere"], 1, "there is no folder nowhere"),
