@@ -1,5 +1,7 @@
 //! The example `ticket-router`, with its pretrained model from Hugging Face.
 
+mod vectors;
+
 use serde_json::{Value, json};
 use stead_tests::Host;
 use stead_tests::embeddings::{assert_same, host_with, reference};

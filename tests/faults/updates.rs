@@ -289,9 +289,11 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
 
     both_erase(&cluster).await;
 
-    let rooms = files::guest("rooms").display().to_string();
-    let refusal = cluster.host(1).stead(&["deploy", &rooms]).await.stderr;
-    assert!(refusal.contains("nodes-outdated"), "{refusal}");
+    for guest in ["rooms", "matrices"] {
+        let module = files::guest(guest).display().to_string();
+        let refusal = cluster.host(1).stead(&["deploy", &module]).await.stderr;
+        assert!(refusal.contains("nodes-outdated"), "{refusal}");
+    }
 
     let old = format!("version <> '{version}'");
     let fence =

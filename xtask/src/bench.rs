@@ -42,6 +42,9 @@ pub struct BenchArgs {
     /// Measure edits of TypeScript under `stead dev` instead
     #[arg(long, group = "part")]
     edits: bool,
+    /// Compare the time to compile a module with plain wasmtime instead
+    #[arg(long, group = "part")]
+    compilation: bool,
     /// Measure the mixed load of a shop on three nodes instead; takes an hour
     #[arg(long, group = "part", group = "timed")]
     shop: bool,
@@ -98,7 +101,7 @@ pub struct BenchArgs {
     #[arg(long, conflicts_with = "simulate")]
     pgo: bool,
     /// Page whose table is replaced [default: docs/reference/benchmarks.md for commands, --peers,
-    /// --compute, --inference, --sizing, --atomic, --web, --rooms, --edits, --nodes and --languages;
+    /// --compute, --inference, --sizing, --atomic, --web, --rooms, --edits, --compilation, --nodes and --languages;
     /// else docs/internals/measurements.md]
     #[arg(long)]
     out: Option<PathBuf>,
@@ -143,6 +146,8 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     let stead = if args.pgo { pgo::build_host()? } else { plain.clone() };
     if args.languages {
         guests::build(&stead, guests::CARTS)?;
+        guests::build(&stead, &["shopping-cart-go"])?;
+        crate::languages::go::install()?;
         // For new projects.
         dist::prepare()?;
         dist::build(&stead)?;
@@ -173,6 +178,9 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         install_peers()?;
     } else if args.shop || args.edits {
         typescript::install()?;
+    } else if args.compilation {
+        guests::build(&stead, &["shopping-cart-ts", "shopping-cart-py", "shopping-cart-go"])?;
+        install_wasmtime()?;
     } else if args.checks {
         guests::build(&stead, guests::CARTS)?;
     } else if args.brokers {
@@ -204,6 +212,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--web", args.web),
             ("--rooms", args.rooms),
             ("--edits", args.edits),
+            ("--compilation", args.compilation),
             ("--shop", args.shop),
             ("--growth", args.growth),
             ("--dumps", args.dumps),
@@ -285,6 +294,12 @@ fn install_python_peer() -> anyhow::Result<()> {
     let list = tools::root().join("tests/bench/peers/compute-python/requirements.txt");
     let done = "installed uvicorn and the packages of the workloads from PyPI";
     clients::python("peers", done, &list, &tools::target_dir().join("peers")).map(drop)
+}
+
+fn install_wasmtime() -> anyhow::Result<()> {
+    let list = tools::root().join("tests/bench/peers/wasmtime/requirements.txt");
+    let dir = tools::target_dir().join("wasmtime");
+    clients::python("wasmtime", "installed wasmtime from PyPI", &list, &dir).map(drop)
 }
 
 /// Simulates clusters of many nodes. Takes some minutes.

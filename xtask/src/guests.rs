@@ -22,8 +22,8 @@ pub const FOR_LOADS: &[&str] =
 /// The folders with guests. Those in another language than Rust are in a folder with the language's name.
 pub const PARENTS: [&str; 2] = ["examples", "tests/guests"];
 
-/// Tests count the instructions of these, so they are always built as users build them.
-const WITH_BUDGETS: [&str; 2] = [CART, "tck-every-kind"];
+/// Tests count the instructions of these or need their vector loops, so they are always built as users build them.
+const ALWAYS_OPTIMISED: [&str; 3] = [CART, "tck-every-kind", "ticket-router"];
 /// With other settings than those of `stead build`, cargo would compile all build dependencies again.
 const RELEASE_PROFILE: [(&str, &str); 5] = [
     ("CARGO_BUILD_RUSTFLAGS", "-Ctarget-feature=+simd128"),
@@ -212,7 +212,7 @@ impl Guest {
     pub fn build(&self, stead: &Path, purpose: Purpose) -> anyhow::Result<()> {
         let is_quick = purpose == Purpose::Tests
             && self.is_rust()
-            && !WITH_BUDGETS.contains(&self.name.as_str());
+            && !ALWAYS_OPTIMISED.contains(&self.name.as_str());
         let profile: &[_] = if is_quick { &QUICK_PROFILE } else { &[] };
         let folders = self.folders_read();
         let is_input = |file: &str| self.reads(file, &folders);
@@ -266,6 +266,10 @@ impl Guest {
     fn folders_read(&self) -> Vec<String> {
         let own = Path::new(&self.folder);
         let mut paths = Vec::from_iter(fs::read_link(tools::root().join(own).join("proto")));
+        // A guest with .proto files of its own links only this folder.
+        if let Ok(link) = fs::read_link(tools::root().join(own).join("proto/stead")) {
+            paths.push(Path::new("proto").join(link));
+        }
         for script in ["build.rs", "Makefile"] {
             let text = sources::text(&format!("{}{script}", self.folder));
             let words = text.split(['"', ' ', '\n']);

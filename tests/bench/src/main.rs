@@ -7,6 +7,7 @@ mod checks;
 mod cluster;
 mod commands;
 mod compare;
+mod compilation;
 mod compute;
 mod distance;
 mod dumps;
@@ -75,6 +76,9 @@ struct Arguments {
     /// Measure edits of TypeScript under `stead dev` instead
     #[arg(long)]
     edits: bool,
+    /// Compare the time to compile a module with plain wasmtime instead
+    #[arg(long)]
+    compilation: bool,
     /// Measure the mixed load of a shop instead
     #[arg(long)]
     shop: bool,
@@ -280,6 +284,9 @@ async fn measure(
         Arguments { web: true, .. } => (web::all(settings).await?, Some("web")),
         Arguments { rooms: true, .. } => (rooms::all(settings).await?, Some("rooms")),
         Arguments { edits: true, .. } => (edits::all(settings).await?, Some("edits")),
+        Arguments { compilation: true, .. } => {
+            (compilation::all(settings).await?, Some("compilation"))
+        }
         Arguments { shop: true, .. } => (shop::all(settings).await?, Some("shop")),
         Arguments { growth: true, .. } => (growth::all(settings).await?, Some("growth")),
         Arguments { dumps: true, .. } => (dumps::all(settings).await?, None),
