@@ -3,6 +3,7 @@
 mod awaited;
 mod callers;
 mod full;
+mod go;
 mod growth;
 mod indexes;
 mod large;
@@ -21,13 +22,13 @@ use futures_util::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
 use stead_common::limits::SHARED_INSTANCES_PER_PROCESSOR;
-use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
+use stead_tests::{Host, files};
 
 /// The endings of the guests: `shopping-cart-ts`. The cart in Rust is before and after each of them.
-const ENDINGS: [&str; 2] = ["ts", "py"];
+const ENDINGS: [&str; 3] = ["ts", "py", "go"];
 /// Without an SDK.
-const BY_CONTRACT: [&str; 2] = ["c", "go"];
+const BY_CONTRACT: [&str; 1] = ["c"];
 /// A snapshot is taken after every hundredth event.
 const NAILS: i64 = 120;
 
@@ -118,7 +119,9 @@ async fn replicated_data_are_handed_from_language_to_language() {
     let host = Host::start().await;
     // Each language begins every case on an entity of its own, and the next language ends it.
     for (round, ending) in ENDINGS.iter().chain(&ENDINGS[..1]).enumerate() {
-        host.deploy(&format!("tck-model-{ending}")).await;
+        // Forced, because Go has no workflow, and has further services.
+        let digest = host.upload(&files::guest(&format!("tck-model-{ending}"))).await;
+        host.deploy_digest(&digest, true).await.ok();
         for (name, commands) in &cases {
             for (index, (steps, expected)) in commands.iter().enumerate() {
                 let Some(begun) = round.checked_sub(index.min(1)) else { continue };

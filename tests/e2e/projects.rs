@@ -1,5 +1,7 @@
 //! From `stead new` to a function that answers: what users do in their first minutes.
 
+mod go;
+
 use std::path::Path;
 
 use serde_json::json;

@@ -6,7 +6,7 @@ mod scripts;
 
 use std::process::Command;
 
-use crate::languages::{python, typescript};
+use crate::languages::{go, python, typescript};
 use crate::test::skips;
 use crate::tools::programs;
 use crate::{cargo, clients, embedder, steps, tools};
@@ -21,6 +21,7 @@ pub fn run() -> anyhow::Result<()> {
         steps::run("format", "cargo fmt", "formatted", &mut format),
         embedder::check_format(),
         deploy(),
+        go::check(),
         python::check(),
         typescript::check(),
         scripts::check(),

@@ -76,6 +76,10 @@ fn pack(stead: &Path, platforms: &[Platform], release: bool) -> anyhow::Result<(
     let _ = fs::remove_dir_all(dir());
     fs::create_dir_all(&work)?;
     step("npm", npm::sdk)?;
+    // Go has no packaged form: `stead new --packages` names this folder.
+    tools::output(
+        Command::new("cp").arg("-RL").arg(tools::root().join("guest-sdk/go")).arg(dir()),
+    )?;
     step("crates", || crates::package(&work))?;
     for &platform in platforms {
         let work = work.join(platform.npm());

@@ -1,5 +1,6 @@
 //! The languages beside Rust in which functions can be written.
 
+pub mod go;
 pub mod python;
 pub mod typescript;
 pub mod without_sdk;
@@ -28,7 +29,7 @@ impl Language {
     }
 }
 
-pub const LANGUAGES: &[Language] = &[TYPESCRIPT, PYTHON];
+pub const LANGUAGES: &[Language] = &[TYPESCRIPT, PYTHON, GO];
 
 pub const TYPESCRIPT: Language = Language {
     folder: "typescript",
@@ -44,4 +45,12 @@ const PYTHON: Language = Language {
     programs: &[&programs::PYTHON_VENV],
     install: |_| python::install(),
     prepare: python::prepare,
+};
+
+const GO: Language = Language {
+    folder: "go",
+    ending: "go",
+    programs: &[&programs::PYTHON_VENV],
+    install: |_| go::install(),
+    prepare: go::prepare,
 };

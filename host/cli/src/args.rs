@@ -45,7 +45,7 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub enum CliCommand {
-    /// Begin a project in TypeScript, Python or Rust.
+    /// Begin a project in TypeScript, Python, Rust or Go.
     New(NewArgs),
     /// Run a project, and build and deploy it after every change.
     Dev(Box<DevArgs>),

@@ -1,6 +1,7 @@
 //! `stead build` and `stead generate`: from a project to a component that can be deployed.
 
 mod cargo;
+pub mod go;
 mod packages;
 mod script;
 mod tools;
@@ -27,7 +28,7 @@ pub use tools::{ToolMessages, output, require_node, require_target, run as run_f
 
 #[derive(Clone, Debug, Default)]
 pub struct BuildOptions {
-    /// The file to write. By default, `target/stead/PACKAGE.wasm` for Rust, and `.stead/NAME.wasm` for scripts.
+    /// The file to write. By default, `target/stead/PACKAGE.wasm` for Rust, and else `.stead/NAME.wasm`.
     pub out: Option<PathBuf>,
     /// Features of a Rust package to enable.
     pub features: Vec<String>,
@@ -71,6 +72,9 @@ pub async fn generate(args: GenerateArgs, out: &Printer) -> Result<(), Failed> {
         ));
     }
     install_held_sdk(&project, messages(out), &|step| out.say(step)).await?;
+    if project.language == Language::Go {
+        return Ok(go::generate(&project, messages(out)).await?);
+    }
     Ok(script::generate(&project, messages(out)).await?)
 }
 
@@ -96,7 +100,11 @@ pub async fn component(
     let name = project.name();
     progress(&format!("building {name}"));
     let partial = project.private_dir()?.join(format!("{name}.wasm.partial"));
-    script::build(project, &partial, options.messages).await?;
+    if project.language == Language::Go {
+        go::build(project, &partial, options.messages).await?;
+    } else {
+        script::build(project, &partial, options.messages).await?;
+    }
     let out = match &options.out {
         Some(out) => out.clone(),
         None => project.private_dir()?.join(format!("{name}.wasm")),

@@ -69,7 +69,7 @@ fn default_project(terms: &DeployTerms) -> Result<PathBuf, Failed> {
     let here = PathBuf::from(".");
     if !Project::has_manifest(&here) {
         return Err(Failed::usage(
-            "this folder is no project, because it has no Cargo.toml, package.json or pyproject.toml; go to the \
+            "this folder is no project, because it has no Cargo.toml, package.json, pyproject.toml or go.mod; go to the \
              project's folder, or name that folder or a component",
         ));
     }

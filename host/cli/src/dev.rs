@@ -4,6 +4,7 @@
 
 mod config_file;
 mod forced;
+mod go_inputs;
 mod host;
 mod installed;
 pub mod lines;

@@ -16,6 +16,7 @@ use crate::failed::Failed;
 use crate::new::names::ProjectNames;
 use crate::new::packages::SdkPackages;
 use crate::output::Printer;
+use crate::project::{Language, Project};
 use crate::sdk::{self, SdkCopy, Sdks};
 
 pub async fn run(args: &NewArgs, sdks: &Sdks, out: &Printer) -> Result<(), Failed> {
@@ -32,7 +33,7 @@ pub async fn run(args: &NewArgs, sdks: &Sdks, out: &Printer) -> Result<(), Faile
     let mut copy = None;
     let packages = match &args.packages {
         Some(dir) => SdkPackages::of_folder(dir, language)?,
-        None if sdks.are_published => SdkPackages::of_registry(),
+        None if sdks.are_published && language != Language::Go => SdkPackages::of_registry(),
         None => {
             let made =
                 SdkCopy::of(sdks, language, build::messages(out), &|step| out.say(step)).await?;
@@ -46,6 +47,15 @@ pub async fn run(args: &NewArgs, sdks: &Sdks, out: &Printer) -> Result<(), Faile
     written
         .and_then(|()| copy.map_or(Ok(()), |copy| copy.write_into(dir)))
         .map_err(|error| Failed::local(format!("{shown} cannot be created: {error:#}")))?;
+    if language == Language::Go {
+        // So that `go test` and editors work at once.
+        out.say("generating the types");
+        if let Err(error) = build::go::generate(&Project::find(dir)?, build::messages(out)).await {
+            out.warn(&format!(
+                "the project has no types until `stead generate` succeeds: {error:#}"
+            ));
+        }
+    }
     out.json(&json!({ "dir": dir.to_string_lossy() }));
     if dir == Path::new(".") {
         out.say(&format!("created {name} in this folder\n\n  stead dev"));
@@ -93,7 +103,6 @@ fn check_unused(dir: &Path) -> Result<(), Failed> {
 mod tests {
     use super::*;
     use crate::output::Format;
-    use crate::project::Language;
 
     fn create(dir: &Path, lang: Language) -> Result<(), Failed> {
         let args = NewArgs { name: dir.into(), lang: Some(lang), packages: None };

@@ -17,9 +17,12 @@ pub enum Language {
     Python,
     #[value(alias = "rs")]
     Rust,
+    #[value(alias = "golang")]
+    Go,
 }
 
-const LANGUAGES: [Language; 3] = [Language::Rust, Language::TypeScript, Language::Python];
+const LANGUAGES: [Language; 4] =
+    [Language::Rust, Language::TypeScript, Language::Python, Language::Go];
 
 impl Language {
     pub fn name(self) -> &'static str {
@@ -27,6 +30,7 @@ impl Language {
             Language::Rust => "Rust",
             Language::TypeScript => "TypeScript",
             Language::Python => "Python",
+            Language::Go => "Go",
         }
     }
 
@@ -35,6 +39,7 @@ impl Language {
             Language::Rust => "Cargo.toml",
             Language::TypeScript => "package.json",
             Language::Python => "pyproject.toml",
+            Language::Go => "go.mod",
         }
     }
 
@@ -43,8 +48,24 @@ impl Language {
         match self {
             Language::Rust => "stead-sdk",
             Language::TypeScript => "@stead/sdk",
-            Language::Python => "stead",
+            Language::Python | Language::Go => "stead",
         }
+    }
+
+    /// A go.mod without the SDK may belong to a client, beside functions in another language.
+    fn has_manifest_in(self, dir: &Path) -> bool {
+        let manifest = dir.join(self.manifest());
+        if !manifest.is_file() {
+            return false;
+        }
+        if self != Language::Go {
+            return true;
+        }
+        let text = text_file::read(&manifest, TEXT_FILE_BYTES_MAX).unwrap_or_default();
+        text.lines().any(|line| {
+            let mut words = line.split_whitespace();
+            words.find(|word| !matches!(*word, "require" | "replace")) == Some(self.sdk())
+        })
     }
 }
 
@@ -65,7 +86,7 @@ impl Project {
         if !found.is_dir() {
             bail!("{shown} is a file; name the folder of a project");
         }
-        let has = |language: &Language| found.join(language.manifest()).is_file();
+        let has = |language: &Language| language.has_manifest_in(&found);
         let mut languages: Vec<_> = LANGUAGES.into_iter().filter(has).collect();
         if languages.len() > 1 {
             languages.retain(|language| {
@@ -81,7 +102,7 @@ impl Project {
         match languages[..] {
             [language] => Ok(Self { dir: found, language }),
             [] => bail!(
-                "{shown} has no Cargo.toml, package.json or pyproject.toml that uses Stead; name the folder of a \
+                "{shown} has no Cargo.toml, package.json, pyproject.toml or go.mod that uses Stead; name the folder of a \
                  project, or begin one with `stead new NAME`"
             ),
             [first, second, ..] => bail!(
@@ -93,7 +114,7 @@ impl Project {
     }
 
     pub fn has_manifest(dir: &Path) -> bool {
-        LANGUAGES.iter().any(|language| dir.join(language.manifest()).is_file())
+        LANGUAGES.iter().any(|language| language.has_manifest_in(dir))
     }
 
     pub fn manifest(&self) -> PathBuf {
@@ -115,6 +136,7 @@ impl Project {
             Language::Python => {
                 toml::from_str(&text).ok().and_then(|toml: Value| named(&toml["project"]))
             }
+            Language::Go => go_module_name(&text),
             Language::Rust => None,
         };
         let folder = || self.dir.file_name().map(|name| name.to_string_lossy().into_owned());
@@ -134,13 +156,20 @@ impl Project {
     }
 }
 
-/// Cargo, npm and pip read a manifest too. They take only UTF-8, and their errors do not say so.
+/// Cargo, npm, pip and Go read a manifest too. They take only UTF-8, and their errors do not say so.
 fn check_encoding(manifest: &Path) -> anyhow::Result<()> {
     let cannot = || format!("{} cannot be read", manifest.display());
     let bytes = fs::read(manifest).with_context(cannot)?;
     if matches!(TextEncoding::of(&bytes), TextEncoding::Utf16Le | TextEncoding::Utf16Be) {
         bail!(
-            "{} is saved as UTF-16, which Cargo, npm and pip cannot read; save it as UTF-8",
+            "{} is saved as UTF-16, which Cargo, npm, pip and Go cannot read; save it as UTF-8",
+            manifest.display()
+        );
+    }
+    if manifest.ends_with("go.mod") && matches!(TextEncoding::of(&bytes), TextEncoding::MarkedUtf8)
+    {
+        bail!(
+            "{} begins with a byte order mark, which Go cannot read; save it as UTF-8 without one",
             manifest.display()
         );
     }
@@ -150,6 +179,16 @@ fn check_encoding(manifest: &Path) -> anyhow::Result<()> {
 /// `cart` of `{"name": "@acme/cart"}`.
 fn named(manifest: &Value) -> Option<String> {
     let name = manifest["name"].as_str()?.rsplit('/').next()?;
+    (!name.is_empty() && !name.starts_with('.')).then(|| name.to_owned())
+}
+
+/// `cart` of `module example.com/acme/cart/v2`.
+fn go_module_name(manifest: &str) -> Option<String> {
+    let line = manifest.lines().find_map(|line| line.trim_start().strip_prefix("module "))?;
+    let path = line.split_whitespace().next()?.trim_matches('"');
+    let is_version =
+        |part: &str| part.strip_prefix('v').is_some_and(|major| major.parse::<u32>().is_ok());
+    let name = path.rsplit('/').find(|part| !is_version(part))?;
     (!name.is_empty() && !name.starts_with('.')).then(|| name.to_owned())
 }
 
@@ -193,13 +232,23 @@ mod tests {
     #[test]
     fn a_folder_without_a_project_says_how_to_begin() {
         let error = found(&[("notes.txt", "")]).unwrap_err();
-        assert!(error.contains("no Cargo.toml, package.json or pyproject.toml"), "{error}");
+        assert!(error.contains("no Cargo.toml, package.json, pyproject.toml or go.mod"), "{error}");
         assert!(error.contains("stead new"), "{error}");
         let dir = folder(&[("notes.txt", "")]);
         let file = Project::find(&dir.path().join("notes.txt")).unwrap_err().to_string();
         assert!(file.ends_with("is a file; name the folder of a project"), "{file}");
         let absent = Project::find(&dir.path().join("cart")).unwrap_err().to_string();
         assert!(absent.starts_with("there is no folder"), "{absent}");
+    }
+
+    #[test]
+    fn a_go_module_counts_only_if_it_uses_the_sdk() {
+        let functions = "module example.com/cart/v2\r\nrequire (\r\n\tstead v0.0.0\r\n)\r\n";
+        assert_eq!(found(&[("go.mod", functions)]).unwrap(), (Language::Go, "cart".into()));
+        let client = ("go.mod", "module example.com/stead-client");
+        assert_eq!(found(&[client, ("package.json", "{}")]).unwrap().0, Language::TypeScript);
+        let marked = found(&[("go.mod", &format!("\u{feff}{functions}"))]).unwrap_err();
+        assert!(marked.contains("go.mod begins with a byte order mark"), "{marked}");
     }
 
     #[test]

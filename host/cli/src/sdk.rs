@@ -5,6 +5,7 @@
 
 mod carried;
 mod crates;
+pub mod go_module;
 mod npm;
 mod wheel;
 
@@ -45,6 +46,9 @@ impl SdkCopy {
             Language::Rust => {
                 return Ok(Self { name: crates::SDK.into(), files: crates::files(sdks)? });
             }
+            Language::Go => {
+                return Ok(Self { name: go_module::SDK.into(), files: go_module::files(sdks) });
+            }
             Language::TypeScript => npm::package(sdks, messages, progress).await?,
             Language::Python => wheel::package(sdks)?,
         };
@@ -62,11 +66,16 @@ impl SdkCopy {
 pub fn held_by(project: &Project) -> Option<String> {
     let is_sdk = |name: &&str| match project.language {
         Language::Rust => *name == crates::SDK,
+        Language::Go => *name == go_module::SDK,
         Language::TypeScript => name.starts_with("stead-sdk-") && name.ends_with(".tgz"),
         Language::Python => name.starts_with("stead-") && name.ends_with(".whl"),
     };
     // Not parsed, so that a manifest with a syntax error gets the message of its own tool.
     let manifest = project.manifest_text();
+    if project.language == Language::Go {
+        let mut names = go_module::replacements(&manifest).filter_map(name_in_sdk_folder);
+        return names.find(is_sdk).map(str::to_owned);
+    }
     let lines = manifest.lines().filter(|line| !line.trim_start().starts_with('#'));
     let strings = lines.flat_map(|line| line.split(['"', '\'']).skip(1).step_by(2));
     strings.filter_map(name_in_sdk_folder).find(is_sdk).map(str::to_owned)
@@ -99,11 +108,13 @@ pub async fn update(
     let copy = SdkCopy::of(sdks, project.language, messages, progress).await?;
     let held = project.dir.join(SDK_FOLDER);
     let cannot = |path: &Path| format!("{} cannot be replaced", path.display());
-    if project.language == Language::Rust {
-        let folders = crates::CRATES.iter().map(|(name, _)| held.join(name));
-        for folder in folders.filter(|folder| folder.exists()) {
-            fs::remove_dir_all(&folder).with_context(|| cannot(&folder))?;
-        }
+    let folders = match project.language {
+        Language::Rust => crates::CRATES.iter().map(|(name, _)| held.join(name)).collect(),
+        Language::Go => vec![held.join(go_module::SDK)],
+        Language::TypeScript | Language::Python => Vec::new(),
+    };
+    for folder in folders.iter().filter(|folder| folder.exists()) {
+        fs::remove_dir_all(folder).with_context(|| cannot(folder))?;
     }
     copy.write_into(&project.dir)?;
     if old != copy.name {

@@ -1,4 +1,4 @@
-//! Compares functions in Rust, TypeScript and Python, and measures what their developers wait for.
+//! Compares functions in Rust, TypeScript, Python and Go, and measures what their developers wait for.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -21,6 +21,7 @@ const RUST: &str = cart::GUEST;
 const RUST_SHARED: &str = "many-carts";
 const TYPESCRIPT: &str = "shopping-cart-ts";
 const PYTHON: &str = "shopping-cart-py";
+const GO: &str = "shopping-cart-go";
 
 /// A new project rejects an empty item with this text.
 const TEXT: &str = "name an item";
@@ -53,13 +54,15 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let mut reads = [
         Result::new("read, Rust", Unit::PerSecond).detail(),
         Result::new("read, TypeScript", Unit::PerSecond),
+        Result::new("read, Go", Unit::PerSecond),
         Result::new("read, Python", Unit::PerSecond),
     ];
     let mut durable = [
         Result::new("write, Rust", Unit::PerSecond).detail(),
         Result::new("write, TypeScript", Unit::PerSecond),
+        Result::new("write, Go", Unit::PerSecond),
     ];
-    let hosts = [start(RUST).await, start(TYPESCRIPT).await, start(PYTHON).await];
+    let hosts = [start(RUST).await, start(TYPESCRIPT).await, start(GO).await, start(PYTHON).await];
     let add = requests(settings.carts, |user| add(user, 1));
     let get = requests(settings.carts, get);
     for host in &hosts {
@@ -90,6 +93,7 @@ async fn memory() -> anyhow::Result<Vec<Result>> {
         ("Rust", RUST, 10_240),
         ("Rust, `share` 64", RUST_SHARED, 10_240),
         ("TypeScript", TYPESCRIPT, 5_120),
+        ("Go", GO, 2_048),
         ("Python", PYTHON, 1_024),
     ] {
         eprintln!("  memory: {name}");
@@ -118,7 +122,7 @@ async fn resident_kib(guest: &str, carts: usize) -> anyhow::Result<f64> {
 async fn first_minutes(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let mut rows = Vec::new();
     let projects = tempfile::tempdir()?;
-    for (name, language) in [("TypeScript", "ts"), ("Python", "python")] {
+    for (name, language) in [("TypeScript", "ts"), ("Python", "python"), ("Go", "go")] {
         eprintln!("  first answer: {name}");
         let dir = projects.path().join(language);
         std::fs::create_dir(&dir)?;
@@ -128,23 +132,34 @@ async fn first_minutes(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         rows.push(row);
     }
     rows.extend(changes(settings, &projects.path().join("ts/cart")).await?);
-    rows.push(changes_in_dev(settings, &projects.path().join("ts")).await?);
+    let typescript = projects.path().join("ts");
+    let [waited, computed] =
+        changes_in_dev(settings, &typescript, "TypeScript", "src/index.ts").await?;
+    rows.extend([waited, computed.detail()]);
+    rows.extend(changes_in_dev(settings, &projects.path().join("go"), "Go", "main.go").await?);
     Ok(rows)
+}
+
+/// With all caches in this folder.
+fn stead_in(dir: &Path) -> Command {
+    let mut path = files::go_programs().into_os_string();
+    path.push(":");
+    path.push(std::env::var_os("PATH").unwrap_or_default());
+    let mut command = Command::new(files::binary());
+    command.env("XDG_CACHE_HOME", dir.join("cache")).env("npm_config_cache", dir.join("npm"));
+    // Go's downloads are read-only by default, and could not be deleted.
+    command.env("GOMODCACHE", dir.join("modules")).env("GOFLAGS", "-modcacherw");
+    command.env_remove("GOCACHE").env_remove("GOROOT").env("PATH", path).current_dir(dir);
+    command
 }
 
 /// Begins a project as on a machine that has nothing but Stead: packages are downloaded, and everything is compiled.
 async fn first_answer(dir: &Path, language: &str) -> f64 {
-    let stead = || {
-        let mut command = Command::new(files::binary());
-        command.env("XDG_CACHE_HOME", dir.join("cache")).env("npm_config_cache", dir.join("npm"));
-        command.current_dir(dir);
-        command
-    };
     let start = Instant::now();
-    let mut new = stead();
+    let mut new = stead_in(dir);
     new.args(["new", "cart", "--lang", language, "--packages"]).arg(files::packages());
     run(&mut new).await.ok();
-    let mut dev = Dev::start(stead(), Path::new("cart"), &[]);
+    let mut dev = Dev::start(stead_in(dir), Path::new("cart"), &[]);
     let tea = json!({"item": "tea", "quantity": 1});
     dev.client().await.post("/cart/ada/items", &tea).await.ok();
     let seconds = start.elapsed().as_secs_f64();
@@ -176,19 +191,25 @@ async fn changes(settings: &Settings, project: &Path) -> anyhow::Result<[Result;
     Ok([built, deployed])
 }
 
-/// Measures from the saving of a file until `stead dev` answers with the new code.
-async fn changes_in_dev(settings: &Settings, dir: &Path) -> anyhow::Result<Result> {
-    let name = "edit to response in `stead dev`, TypeScript";
-    let mut row = Result::new(name, Unit::Ms);
-    let source = dir.join("cart/src/index.ts");
+/// Measures from the saving of a file until `stead dev` answers with the new code: the wait, and the processor time of all
+/// its processes.
+async fn changes_in_dev(
+    settings: &Settings,
+    dir: &Path,
+    language: &str,
+    file: &str,
+) -> anyhow::Result<[Result; 2]> {
+    let mut row = Result::new(&format!("edit to response in `stead dev`, {language}"), Unit::Ms);
+    let mut computed =
+        Result::new(&format!("processor time of that edit, {language}"), Unit::Seconds);
+    let source = dir.join("cart").join(file);
     let code = std::fs::read_to_string(&source)?;
-    let mut stead = Command::new(files::binary());
-    stead.env("XDG_CACHE_HOME", dir.join("cache")).current_dir(dir);
-    let mut dev = Dev::start(stead, Path::new("cart"), &[]);
+    let mut dev = Dev::start(stead_in(dir), Path::new("cart"), &[]);
     let client = dev.client().await;
     for round in 0..settings.starts {
         // The developer thinks.
         tokio::time::sleep(settings.time).await;
+        let before = process::family_time(dev.pid())?;
         let (text, start) = (format!("{TEXT} in change {round}"), Instant::now());
         std::fs::write(&source, code.replace(TEXT, &text))?;
         while !client.post("/cart/ada/items", &json!({})).await.text().contains(&text) {
@@ -196,9 +217,10 @@ async fn changes_in_dev(settings: &Settings, dir: &Path) -> anyhow::Result<Resul
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         row.value(start.elapsed().as_secs_f64() * 1_000.0);
+        computed.value(process::family_time(dev.pid())?.saturating_sub(before).as_secs_f64());
     }
     dev.interrupt().await;
-    Ok(row)
+    Ok([row, computed])
 }
 
 /// Compares reads of few hot carts with reads of as many as a node can have.

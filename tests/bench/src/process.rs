@@ -26,14 +26,19 @@ pub fn own_time(pid: u32) -> anyhow::Result<Duration> {
     Ok(Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
 }
 
-/// The processor time of a process, of its descendants, and of its children that have ended.
+/// The processor time of a process, of its descendants, and of their children that have ended.
 pub fn family_time(pid: u32) -> anyhow::Result<Duration> {
     const CHILDREN_USER_TICKS: usize = 16;
     const CHILDREN_SYSTEM_TICKS: usize = 17;
     /// `USER_HZ` is 100.
     const TICK: Duration = Duration::from_millis(10);
     let running: Duration = descendants(pid)?.into_iter().flat_map(own_time).sum();
-    let ticks = stat(pid, CHILDREN_USER_TICKS)? + stat(pid, CHILDREN_SYSTEM_TICKS)?;
+    let mut ticks = stat(pid, CHILDREN_USER_TICKS)? + stat(pid, CHILDREN_SYSTEM_TICKS)?;
+    for descendant in descendants(pid)? {
+        for field in [CHILDREN_USER_TICKS, CHILDREN_SYSTEM_TICKS] {
+            ticks += stat(descendant, field).unwrap_or(0);
+        }
+    }
     Ok(own_time(pid)? + running + TICK * ticks)
 }
 

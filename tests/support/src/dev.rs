@@ -56,6 +56,10 @@ impl Dev {
         found.unwrap_or_else(|| panic!("it never says {text:?}:\n{}", self.seen))
     }
 
+    pub fn pid(&self) -> u32 {
+        self.child.id().expect("it runs")
+    }
+
     pub fn type_line(&mut self, line: &str) {
         writeln!(self.keyboard, "{line}").expect("the terminal takes the line");
     }

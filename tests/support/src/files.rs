@@ -43,6 +43,12 @@ pub fn python_environment() -> PathBuf {
     target_dir().join("python/venv")
 }
 
+/// The folder with `go` and `gofmt`.
+pub fn go_programs() -> PathBuf {
+    prepare("go");
+    target_dir().join("go/root/bin")
+}
+
 /// The `stead` binary.
 pub fn binary() -> PathBuf {
     prepare("host");

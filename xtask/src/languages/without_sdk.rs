@@ -1,4 +1,4 @@
-//! C and Go: their carts use the contract alone. Each has a Makefile.
+//! C: its cart uses the contract alone, and has a Makefile.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -8,7 +8,7 @@ use crate::languages::python;
 use crate::tools;
 use crate::tools::programs::{self, Program};
 
-pub const LANGUAGES: [&str; 2] = ["c", "go"];
+pub const LANGUAGES: [&str; 1] = ["c"];
 pub const TOOLS: &str = "examples/tools.txt";
 pub const PROGRAMS: [&Program; 2] = [&programs::PYTHON_VENV, &programs::WASI_TOOLS];
 
@@ -19,8 +19,7 @@ pub fn make(folder: &str, out: &Path) -> anyhow::Result<Command> {
     let mut make = Command::new("make");
     make.args(["--always-make", "--directory", folder, &format!("OUT={}", out.display())])
         .current_dir(tools::root())
-        .env("PATH", path)
-        .env("GOCACHE", tools::target_dir().join("go-cache"));
+        .env("PATH", path);
     Ok(make)
 }
 

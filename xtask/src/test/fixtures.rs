@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 
 use super::skips;
 use crate::guests::{self, Purpose};
-use crate::languages::{TYPESCRIPT, python, typescript};
+use crate::languages::{TYPESCRIPT, go, python, typescript};
 use crate::tools::programs::{self, Program};
 use crate::{cargo, clients, dist, embedder, releases, steps, tools};
 
@@ -19,7 +19,7 @@ pub const RUST_GUESTS: &str = "rust-guests";
 /// Among the needs of a suite: a host that carries the built TypeScript SDK, for `stead new`.
 pub const HOST_WITH_SDK: &str = "host-with-sdk";
 /// No default suite uses these. They are built if a suite names them, or when a test asks.
-const RARE_GUESTS: [&str; 15] = [
+const RARE_GUESTS: [&str; 16] = [
     "calendars",
     "cart-totals",
     "crossing",
@@ -33,6 +33,7 @@ const RARE_GUESTS: [&str; 15] = [
     "shared-document",
     "shopping-cart-wasip2",
     "ticket-router",
+    "tck-workflow",
     "together",
     "topics",
 ];
@@ -65,6 +66,7 @@ pub fn programs_of(name: &str) -> anyhow::Result<Vec<&'static Program>> {
         // Without a package of the server, Go builds it, and Go comes from PyPI.
         "nats" | "nats-oldest" => vec![&programs::PYTHON_VENV],
         embedder::NAME => vec![&programs::PYTHON_VENV],
+        "go" | "staticcheck" => vec![&programs::PYTHON_VENV],
         "clients" => vec![&programs::NODE, &programs::PYTHON_VENV],
         "kafka" | "kafka-oldest" => vec![&programs::JAVA, &programs::MAVEN],
         "packages" | "python" | "python-packages" => vec![&programs::PYTHON_VENV],
@@ -153,6 +155,8 @@ impl Fixtures {
                 self.prepare(HOST)?;
                 embedder::build(&self.stead())
             }
+            "go" => go::install(),
+            "staticcheck" => go::install_staticcheck(),
             "kafka" => tools::kafka::install(tools::kafka::CURRENT),
             "kafka-oldest" => tools::kafka::install(tools::kafka::OLDEST),
             "nats" => tools::nats::install(&tools::nats::CURRENT),

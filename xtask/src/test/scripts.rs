@@ -1,4 +1,4 @@
-//! Finds the tests in TypeScript and Python. Each file runs as one test.
+//! Finds the tests in TypeScript, Python and Go. Each file runs as one test, and in Go each module.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use anyhow::bail;
 use super::Test;
 use super::rust::TEMPLATES;
 use crate::guests::{self, ProjectFile};
-use crate::languages::{python, typescript};
+use crate::languages::{go, python, typescript};
 use crate::{sources, tools};
 
 /// The end-to-end tests run these.
@@ -37,6 +37,9 @@ fn test_of(file: &str) -> anyhow::Result<Option<Test>> {
             ("python", "pyproject.toml") => return Ok(Some(mypy(project))),
             _ => {}
         }
+    }
+    if let Some(folder) = file.strip_suffix("/go.mod") {
+        return Ok(Some(go_module(folder, project.as_ref())));
     }
     if file == KUBERNETES {
         return Ok(Some(kubernetes(file)));
@@ -152,6 +155,19 @@ fn without_build(example: &ProjectFile) -> Test {
         arguments: vec!["-c".into(), SCRIPT.into()],
         dir: tools::root().join(example.folder),
         ..python_tool("pytest", python::packages_environment(), "python-packages", None)
+    }
+}
+
+fn go_module(folder: &str, example: Option<&ProjectFile>) -> Test {
+    let mut needs = vec!["staticcheck".to_owned()];
+    needs.extend(example.map(|file| format!("{}-go", file.project)));
+    Test {
+        name: format!("{folder}/lints-and-tests"),
+        program: tools::root().join("xtask/lint/go.sh"),
+        environment: go::environment(),
+        dir: tools::root().join(folder),
+        needs,
+        ..Test::default()
     }
 }
 

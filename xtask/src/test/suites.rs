@@ -59,7 +59,7 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "sdks",
-        about: "the SDKs in TypeScript and Python, and the tests of all examples",
+        about: "the SDKs in TypeScript, Python and Go, and the tests of all examples",
         tests: &["guest-sdk/", "examples/", "tests/guests/", "e2e::sdks::"],
         needs: &["typescript", "typescript-packages", "python", "manual-ts", "manual-py"],
         ..CI
@@ -90,6 +90,8 @@ pub const SUITES: &[Suite] = &[
             "shopping-cart-go",
             "tck-model-ts",
             "tck-model-py",
+            "tck-model-go",
+            "tck-workflow",
         ],
         ..CI
     },
@@ -184,6 +186,14 @@ pub const SUITES: &[Suite] = &[
         repeats: &["e2e::node::models::"],
         environment: &[("STEAD_TEST_LANGUAGE", "py")],
         needs: &["tck-model-py"],
+        ..CI
+    },
+    Suite {
+        name: "go",
+        about: "the tests of the models, with the guest in Go and a workflow in Rust",
+        repeats: &["e2e::node::models::"],
+        environment: &[("STEAD_TEST_LANGUAGE", "go")],
+        needs: &["tck-model-go", "tck-workflow"],
         ..CI
     },
     Suite {

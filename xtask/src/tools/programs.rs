@@ -89,7 +89,7 @@ pub const CLANG: Program = Program {
     }),
 };
 
-/// Builds the carts in C and Go.
+/// Builds the cart in C.
 pub const WASI_TOOLS: Program = Program {
     name: "wasi-tools",
     packages: &[

@@ -24,7 +24,7 @@ pub struct NewArgs {
     /// Folder to create, or an empty one (`.` is this one). Its name has lower-case letters, digits and hyphens.
     pub name: PathBuf,
 
-    /// Language: ts, python or rust. Without it, a terminal is asked.
+    /// Language: ts, python, rust or go. Without it, a terminal is asked.
     #[arg(long, value_enum, value_name = "LANGUAGE", hide_possible_values = true)]
     pub lang: Option<Language>,
 
@@ -146,7 +146,7 @@ pub struct StageArgs {
 }
 
 const BUILD_HELP: &str = "\
-The folder has a Cargo.toml, a package.json or a pyproject.toml. The .proto files of scripts are in proto/; protoc is \
+The folder has a Cargo.toml, a package.json, a pyproject.toml or a go.mod. Except in Rust, the .proto files must be in proto/; protoc is \
 not needed. The static folder that stead.project.toml names becomes a part of the component. \
 Checks the component as `stead check` does, and prints its path. Ends with exit code 1 if the source does not \
 compile, and with 3 if a host would refuse the component.

@@ -30,10 +30,10 @@ pub struct Packages<'a> {
 }
 
 impl Packages<'_> {
-    /// Installs the packages if they are missing, or if the manifest or a lock file has changed since. Cargo does that itself.
+    /// Installs the packages if they are missing, or if the manifest or a lock file has changed since. Cargo and Go do that themselves.
     pub async fn install(&self) -> anyhow::Result<()> {
         let project = self.project;
-        if project.language == Language::Rust {
+        if matches!(project.language, Language::Rust | Language::Go) {
             return Ok(());
         }
         let path = project.manifest();

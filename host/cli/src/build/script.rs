@@ -25,7 +25,7 @@ use crate::project::{Language, Project};
 use crate::static_files;
 
 /// In the private folder of the project.
-const DESCRIPTORS: &str = "descriptors.binpb";
+pub const DESCRIPTORS: &str = "descriptors.binpb";
 /// The lines to and from a standby builder, as in the SDK's `build/standby.ts`.
 const BUILD_AND_STAY: &[u8] = b"stay\n";
 const BUILT: &str = "stead: built";
@@ -85,7 +85,7 @@ impl StandbyBuilder {
     }
 
     async fn start(project: &Project) -> Option<Self> {
-        if matches!(project.language, Language::Rust | Language::Python) {
+        if project.language != Language::TypeScript {
             return None;
         }
         let tools = ToolStamp::of(project);
@@ -145,7 +145,7 @@ fn not_built(project: &Project) -> String {
     format!("{} was not built, for the reason above", project.name())
 }
 
-fn write_descriptors(project: &Project) -> anyhow::Result<()> {
+pub fn write_descriptors(project: &Project) -> anyhow::Result<()> {
     let file = project.private_dir()?.join(DESCRIPTORS);
     let folder = project.dir.join("proto");
     // A project with only HTTP handlers needs no .proto file.
@@ -167,7 +167,7 @@ fn may_have_proto(folder: &Path) -> bool {
 }
 
 /// The SDKs leave the comments of the .proto files out, because each instance would have them in its memory.
-fn add_comments(project: &Project, component: &Path) -> anyhow::Result<()> {
+pub fn add_comments(project: &Project, component: &Path) -> anyhow::Result<()> {
     let descriptors = std::fs::read(project.private_dir()?.join(DESCRIPTORS))?;
     append(component, &stead_build::comment_section(&descriptors))
 }

@@ -149,6 +149,7 @@ fn remedy(name: &str, has_apt: bool) -> &'static str {
         ("node" | "npm", false) => {
             "install Node.js 20 or newer with `brew install node`, or from https://nodejs.org"
         }
+        ("go", _) => "install Go from https://go.dev/dl",
         ("clang", true) => "install it with `sudo apt-get install clang`",
         ("clang", false) => "install it with `brew install llvm` or `sudo dnf install clang`",
         ("pnpm", _) => "this project uses it, so run `npm install --global pnpm`",

@@ -31,6 +31,7 @@ pub fn records(project: &Project) -> Vec<PathBuf> {
             let environments = folders.map(|dir| dir.join(".venv")).chain(active);
             environments.flat_map(|environment| of_python(&environment)).collect()
         }
+        Language::Go => vec![project.dir.join("go.sum"), project.dir.join("vendor/modules.txt")],
         // Cargo writes its lock file during a build.
         Language::Rust => Vec::new(),
     }

@@ -10,7 +10,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::dev::installed;
+use crate::dev::{go_inputs, installed};
 use crate::project::{Language, Project};
 use crate::project_file::{PROJECT_FILE, ProjectFile};
 use crate::{limits, static_files};
@@ -150,6 +150,13 @@ impl SourceFiles {
         // The build checks the types of TypeScript's tests.
         let is_tests = name == "tests" && self.project.language != Language::TypeScript;
         let is_at_top = path.parent() == Some(&self.project.dir);
+        if self.project.language == Language::Go {
+            // Any other folder may be a package.
+            return name.starts_with('.')
+                || name.ends_with("_test.go")
+                || NEVER_SOURCE.contains(&name)
+                || is_at_top && name == "vendor";
+        }
         name.starts_with('.')
             || NEVER_SOURCE.contains(&name)
             || is_at_top && (is_tests || OUTPUT.contains(&name)) && name != self.project.name()
@@ -160,6 +167,7 @@ impl SourceFiles {
         let endings: &[&str] = match language {
             Language::Rust => &[".proto", ".rs"],
             Language::Python => &[".proto", ".py"],
+            Language::Go => &[".proto", ".go"],
             Language::TypeScript => &[
                 ".proto",
                 ".ts",
@@ -219,6 +227,9 @@ impl SourceFiles {
         let manifest = self.project.language.manifest();
         let folder = file.parent().unwrap_or(file);
         let (mut places, mut compiled) = (Vec::new(), Vec::new());
+        if self.project.language == Language::Go {
+            places.extend(go_inputs::named_in(file, text));
+        }
         for name in strings(text) {
             let name = name.trim_end_matches("?module").trim_end_matches("?raw");
             let is_relative = name.starts_with("./") || name.starts_with("../");
@@ -267,7 +278,8 @@ fn is_of_a_tool(folder: &Path) -> bool {
 
 /// The folders of generated code may also have the user's files, even the .proto files.
 fn is_generated(file: &Path) -> bool {
-    if !file.iter().any(|part| part == "gen" || part == "proto") {
+    let is_of_go = file.to_string_lossy().ends_with(".pb.go");
+    if !is_of_go && !file.iter().any(|part| part == "gen" || part == "proto") {
         return false;
     }
     let mut head = Vec::new();
@@ -388,6 +400,31 @@ mod tests {
                 assert_ne!(source.code_stamp(), before, "{path}");
             }
         }
+    }
+
+    #[test]
+    fn a_go_build_reads_embedded_files_and_replaced_modules() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path().canonicalize().unwrap();
+        let read = [
+            ("app/build/plan.go", ""),
+            ("app/go.mod", "replace example.com/shared => ../shared"),
+            ("app/main.go", "//go:embed rates.csv pages/*.html all:web\r\n"),
+            ("app/pages/a.html", ""),
+            ("app/rates.csv", ""),
+            ("app/web/css/a.css", ""),
+            ("shared/money.go", ""),
+        ];
+        let unread = [
+            ("app/api/a.pb.go", "// Generated from a.proto by `stead build`."),
+            ("app/main_test.go", ""),
+            ("app/pages/notes.txt", ""),
+        ];
+        for (path, text) in read.iter().chain(&unread) {
+            write(&dir.join(path), text.as_bytes()).unwrap();
+        }
+        let seen = SourceFiles::of(&Project { dir: dir.join("app"), language: Language::Go }).seen;
+        assert_eq!(seen.into_keys().collect::<Vec<_>>(), read.map(|(path, _)| dir.join(path)));
     }
 
     #[test]

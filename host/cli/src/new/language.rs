@@ -7,11 +7,13 @@ use crate::project::Language;
 
 pub fn ask() -> Result<Language, Failed> {
     if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-        return Err(Failed::usage("which language? pass --lang ts, --lang python or --lang rust"));
+        return Err(Failed::usage(
+            "which language? pass --lang ts, --lang python, --lang rust or --lang go",
+        ));
     }
     let mut stderr = std::io::stderr().lock();
     loop {
-        let _ = write!(stderr, "Which language: ts, python or rust? [ts] ");
+        let _ = write!(stderr, "Which language: ts, python, rust or go? [ts] ");
         let _ = stderr.flush();
         let mut answer = String::new();
         let read = std::io::stdin().lock().read_line(&mut answer);
@@ -28,6 +30,7 @@ fn answered(typed: &str) -> Option<Language> {
         "" | "t" | "ts" | "typescript" | "js" | "javascript" => Some(Language::TypeScript),
         "p" | "py" | "python" => Some(Language::Python),
         "r" | "rs" | "rust" => Some(Language::Rust),
+        "g" | "go" | "golang" => Some(Language::Go),
         _ => None,
     }
 }

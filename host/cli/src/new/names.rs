@@ -39,6 +39,9 @@ const PYTHON_MODULES: &str = "\
 /// Packages in the environment of a Python project, and its own folder of tests.
 const PYTHON_PACKAGES: &str = "componentize-py hatchling iniconfig packaging pip pluggy py pygments pytest setuptools tests wasmtime";
 
+/// Names that Go refuses for a package that is imported, or for its folder.
+const GO_NAMES: [&str; 4] = ["internal", "main", "testdata", "vendor"];
+
 pub struct ProjectNames {
     /// `tea-shop`
     hyphens: String,
@@ -68,7 +71,8 @@ impl ProjectNames {
             let max = limits::PROJECT_NAME_BYTES_MAX;
             return Err(format!("the name has {} letters; it may have {max}", name.len()));
         }
-        if TAKEN.contains(&name) {
+        let is_of_go = language == Some(Language::Go) && GO_NAMES.contains(&name);
+        if TAKEN.contains(&name) || is_of_go {
             return Err(format!("{name} has a meaning of its own in code; choose another name"));
         }
         let is_module = || PYTHON_MODULES.split(' ').any(|module| module == name);
@@ -82,6 +86,9 @@ impl ProjectNames {
         }
         let capital = |word: &&str| format!("{}{}", word[..1].to_ascii_uppercase(), &word[1..]);
         let mut capitals: String = words.iter().map(capital).collect();
+        if language == Some(Language::Go) {
+            capitals = as_in_go(&capitals);
+        }
         if language.is_some_and(|language| is_in_template(&capitals, language)) {
             capitals.push_str("Service");
         }
@@ -94,6 +101,16 @@ impl ProjectNames {
             .replace("my_sample", &self.underscores)
             .replace("MySample", &self.capitals)
     }
+}
+
+/// protoc-gen-go begins a new word after a digit: `B2b` becomes `B2B`.
+fn as_in_go(name: &str) -> String {
+    let mut written = String::new();
+    for letter in name.chars() {
+        let follows_digit = written.ends_with(|last: char| last.is_ascii_digit());
+        written.push(if follows_digit { letter.to_ascii_uppercase() } else { letter });
+    }
+    written
 }
 
 /// Whether the code of a new project means something else by this name, such as `Events` or `Map`.
@@ -125,6 +142,7 @@ mod tests {
         assert_eq!(service("map", Language::TypeScript), "MapService");
         assert_eq!(service("context", Language::Python), "ContextService");
         assert_eq!(service("handlers", Language::Rust), "Handlers");
+        assert_eq!(service("b2b", Language::Go), "B2B");
         let refusal = ProjectNames::of("pytest", Some(Language::Python)).err().unwrap();
         assert!(refusal.contains("collides with a Python package"), "{refusal}");
     }

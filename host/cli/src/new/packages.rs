@@ -30,6 +30,8 @@ impl SdkPackages {
             Language::TypeScript => {
                 vec![("\"@stead/sdk\": \"0.0.0\"", format!("\"@stead/sdk\": \"file:{path}\""))]
             }
+            // The template names the copy, because no registry has this SDK.
+            Language::Go => Vec::new(),
             // pip has no relative paths, so hatchling fills in the folder. uv would lock the filled-in path.
             Language::Python => vec![
                 ("stead==0.0.0", format!("stead @ {{root:uri}}/{path}")),
@@ -89,6 +91,10 @@ impl SdkPackages {
             Language::TypeScript => {
                 let sdk = found(dir.join(format!("stead-sdk-{VERSION}.tgz")))?;
                 vec![("\"@stead/sdk\": \"0.0.0\"", format!("\"@stead/sdk\": \"file:{sdk}\""))]
+            }
+            Language::Go => {
+                let sdk = found(dir.join("go"))?;
+                vec![("./sdk/stead-go", format!("{sdk:?}"))]
             }
             Language::Python if dir.join("python/pyproject.toml").exists() => {
                 let sdk = file_url(&dir.join("python").display().to_string());

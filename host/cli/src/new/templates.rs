@@ -48,11 +48,24 @@ const PYTHON: Files = template!("python":
     "tests/test_my_sample.py" from "tests/test_my_sample.py",
 );
 
+const GO: Files = template!("go":
+    ".gitignore" from "_gitignore",
+    "README.md" from "README.md",
+    "go.mod" from "_go.mod",
+    "go.sum" from "_go.sum",
+    "main.go" from "main.go",
+    "main_test.go" from "main_test.go",
+    "proto/my_sample.proto" from "../proto/my_sample.proto",
+    "proto/my_sample_stored.proto" from "../proto/my_sample_stored.proto",
+    "stead.project.toml" from "../stead.project.toml",
+);
+
 /// Paths and texts.
 pub fn files(language: Language) -> Files {
     match language {
         Language::Rust => RUST,
         Language::TypeScript => TYPESCRIPT,
         Language::Python => PYTHON,
+        Language::Go => GO,
     }
 }

@@ -16,8 +16,8 @@ pub const CRATES: [(&str, &str); 4] = [
 ];
 
 /// The manifest is written anew. The folders are other crates and SDKs.
-const LEFT_OUT: [&str; 7] =
-    ["Cargo.toml", "README.md", "build", "document", "macros", "python", "typescript"];
+const LEFT_OUT: [&str; 8] =
+    ["Cargo.toml", "README.md", "build", "document", "go", "macros", "python", "typescript"];
 
 /// Each crate is in a folder with its name.
 pub fn files(sdks: &Sdks) -> anyhow::Result<Vec<(String, Vec<u8>)>> {

@@ -13,7 +13,12 @@ const MODEL: &str = BESIDE_EVERY_KIND.model;
 const TWO: &str = BESIDE_EVERY_KIND.two;
 
 pub(super) async fn model() -> Model {
-    Model::start(BESIDE_EVERY_KIND).await
+    let model = Model::start(BESIDE_EVERY_KIND).await;
+    // Go has no workflows, so its entities are the steps of one in Rust.
+    if std::env::var("STEAD_TEST_LANGUAGE").is_ok_and(|language| language == "go") {
+        model.host.deploy("tck-workflow").await;
+    }
+    model
 }
 
 /// A workflow step: an effect on the second service.
@@ -204,6 +209,7 @@ async fn a_crash_is_shown_with_its_message_and_the_line_of_the_source() {
     model.process("e1", &[crash()]).await.refused(500, "internal");
     let (file, place) = match std::env::var("STEAD_TEST_LANGUAGE").as_deref() {
         Ok("ts") => ("typescript/tck-model/src/event-sourced.ts", "event-sourced.ts:"),
+        Ok("go") => ("go/tck-model/event_sourced.go", "event_sourced.go:"),
         Ok("py") => {
             ("python/tck-model/src/tck_model/event_sourced.py", "event_sourced.py\", line ")
         }

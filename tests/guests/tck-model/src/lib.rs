@@ -22,7 +22,12 @@ use reader::{Consumer, Rows};
 use value::Text;
 use workflow::Steps;
 
-#[cfg(not(feature = "every-kind"))]
+#[cfg(all(feature = "workflow", not(feature = "every-kind")))]
+stead_sdk::export! {
+    workflow Steps: FlowModel, journal = "tck-flow";
+}
+
+#[cfg(not(any(feature = "workflow", feature = "every-kind")))]
 stead_sdk::export! {
     Model: EventSourcedModel, journal = "tck-model", snapshot_every = 5;
     Model: EventSourcedTwo, journal = "tck-two";

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	dice "math/rand/v2"
+	"time"
+
+	"stead"
+
+	"tck-model/gen/extras"
+)
+
+var _ = stead.EventSourced[Careless]("extras.Careless", "careless",
+	stead.Handle("Count", (*Careless).handle),
+	stead.Apply((*Careless).counted),
+)
+
+// Careless makes the mistakes that the host must find, and does what only looks like one.
+type Careless struct {
+	count int
+	order []int
+	year  int
+}
+
+func (c *Careless) handle(ctx *stead.Context, note *extras.Note) (*extras.Note, error) {
+	switch note.Text {
+	case "handler":
+		c.count += 10
+	case "nil":
+		var absent *Careless
+		absent.count++
+	case "token":
+		return &extras.Note{Text: rand.Text()}, nil
+	case "dice":
+		return &extras.Note{Text: fmt.Sprint(dice.Uint64())}, nil
+	case "now":
+		return &extras.Note{Text: fmt.Sprint(time.Now().Equal(ctx.Now()))}, nil
+	case "log":
+		fmt.Println("no text: \xff")
+		slog.Info("counting", "id", note.Id)
+	}
+	ctx.Emit(note)
+	return stead.ReplyWith(func() *extras.Note { return &extras.Note{Text: fmt.Sprint(c.count)} })
+}
+
+func (c *Careless) counted(note *extras.Note) {
+	c.count++
+	switch note.Text {
+	case "clock":
+		c.year = time.Now().Year()
+	case "map":
+		numbers := map[int]bool{}
+		for number := range 64 {
+			numbers[number] = true
+		}
+		for number := range numbers {
+			c.order = append(c.order, number)
+		}
+	}
+}
