@@ -66,7 +66,7 @@ pub struct BenchArgs {
     /// Measure only what the check of the state costs; write no report
     #[arg(long, group = "part")]
     checks: bool,
-    /// Compare Rust, TypeScript and Python instead
+    /// Compare Rust, TypeScript, Python and Go instead
     #[arg(long, group = "part")]
     languages: bool,
     /// Measure expiry, purging and erasure instead

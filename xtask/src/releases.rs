@@ -17,10 +17,11 @@ const TYPESCRIPT_CART: &str = "examples/typescript/shopping-cart";
 const SITE: &str = "tests/guests/interop";
 
 /// The models of the SDKs. Releases up to 372af5cd have them among the examples.
-const MODELS: [&str; 3] = [
+const MODELS: [&str; 4] = [
     "tests/guests/tck-model",
     "tests/guests/typescript/tck-model",
     "tests/guests/python/tck-model",
+    "tests/guests/go/tck-model",
 ];
 
 /// The modules of a recording, if the release has them: name, folder and features.
