@@ -42,8 +42,9 @@ func compile(out string, imports []string) error {
 		return err
 	}
 	// Equal source gives an equal module, wherever it is built. A panic names its lines also without symbols.
-	_, err = goForWasm("build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false", "-ldflags=-s",
-		"-overlay", overlay, "-o", out, ".")
+	// The SDK uses go:linkname to seed math/rand for each command.
+	_, err = goForWasm("build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false",
+		"-ldflags=-s -checklinkname=0", "-overlay", overlay, "-o", out, ".")
 	if err != nil {
 		return err
 	}
