@@ -52,10 +52,7 @@ pub async fn run(args: BuildArgs, sdks: &Sdks, out: &Printer) -> Result<(), Fail
         out.warn(&warning);
     }
     if !args.no_check {
-        let loaded = check::load(&check::caching_engine()?, &file).await?;
-        if project.language == Language::Go {
-            check::warn_of_declarations(loaded, out).await?;
-        }
+        check::load(&check::caching_engine()?, &file).await?;
     }
     out.say(&format!("{} ({})", file.path, units::size(file.bytes.len() as u64)));
     out.json(&json!({

@@ -72,19 +72,6 @@ pub async fn load(engine: &Engine, file: &ModuleFile) -> Result<LoadedModule, Fa
         .map_err(refused)
 }
 
-/// Shows what the SDK of a module has found in its declarations.
-pub async fn warn_of_declarations(loaded: LoadedModule, out: &Printer) -> Result<(), Failed> {
-    let describing = move || loaded.module.component.declaration_warnings();
-    let warnings = tokio::task::spawn_blocking(describing)
-        .await
-        .map_err(|error| Failed::local(format!("cannot judge the module: {error}")))?
-        .map_err(|failure| Failed::refused(DeployError::Describe(failure).to_string()))?;
-    for warning in warnings {
-        out.warn(&warning);
-    }
-    Ok(())
-}
-
 /// Puts a single error behind the name of the file, and several below it.
 pub fn faults(path: &str, error: &DeployError) -> Failed {
     match error {

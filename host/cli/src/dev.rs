@@ -33,7 +33,7 @@ use crate::failed::Failed;
 use crate::limits;
 use crate::module_file::ModuleFile;
 use crate::output::Printer;
-use crate::project::{Language, Project};
+use crate::project::Project;
 use crate::project_file::{DEV_STAGE, PROJECT_FILE};
 use crate::stage::StageChoice;
 use crate::token_signer::TokenSigner;
@@ -231,9 +231,6 @@ impl DevSession<'_> {
         self.paths = paths;
         if is_first || changes.iter().any(is_changed) {
             self.show_calls(&mut admin, &live.services).await;
-        }
-        if self.project.language == Language::Go {
-            check::warn_of_declarations(check::load(&self.engine, &file).await?, out).await?;
         }
         self.reads_stored = stored::check(&self.engine, &file, &report, &mut admin, out).await?;
         Ok(())
