@@ -255,22 +255,6 @@ impl Component {
         convert::description(described, info.interfaces)
     }
 
-    /// The warnings that `describe` prints. An SDK that cannot judge the user's declarations during the build does so there.
-    pub fn declaration_warnings(&self) -> Result<Vec<String>, Failure> {
-        let limits = InstanceLimits {
-            memory_bytes_max: limits::GUEST_MEMORY_BYTES_DEFAULT,
-            deadline: limits::GUEST_DEADLINE_DEFAULT,
-        };
-        let code = self.code();
-        let Some(discovery) = &code.discovery else { return Ok(Vec::new()) };
-        let (mut store, _) = self.start(code, limits, "discovery", |store, instance| {
-            discovery.load(&mut *store, instance)?.call_describe(store)
-        })?;
-        let printed = store.data_mut().take_output().unwrap_or_default();
-        let warnings = printed.lines().filter_map(|line| line.strip_prefix("warning: "));
-        Ok(warnings.map(str::to_owned).collect())
-    }
-
     pub(crate) fn entity(&self, limits: InstanceLimits, service: &str) -> Started<entity::Guest> {
         let code = self.code();
         let Some(indices) = &code.entity else { return Err(not_exported("entity")) };
