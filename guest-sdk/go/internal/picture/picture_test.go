@@ -1,0 +1,46 @@
+package picture
+
+import (
+	"encoding/json"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/wrapperspb"
+)
+
+func TestAPictureShowsValuesAndNoIdentities(t *testing.T) {
+	type ring struct{ next *ring }
+	state := struct {
+		set     map[string]struct{}
+		empty   []int
+		message any
+		ring    *ring
+		times   map[int]time.Time
+		large   string
+		ratio   float64
+	}{
+		set:     map[string]struct{}{"a\t\xff": {}},
+		message: wrapperspb.Int32(7),
+		ring:    &ring{},
+		times:   map[int]time.Time{1: time.Unix(0, 0)},
+		large:   strings.Repeat("x", FieldBytesMax),
+		ratio:   math.NaN(),
+	}
+	state.ring.next = state.ring
+	picture := Of(&state, FieldBytesMax)
+	want := `large	"too large to compare"
+message.Value	7
+ratio	"NaN"
+ring.next	".."
+set["a\u0009\u00ff"]	{}
+times[1]	"1970-01-01T00:00:00Z"
+`
+	if got := string(picture.Lines()); got != want {
+		t.Errorf("got\n%s", got)
+	}
+	if !json.Valid(picture.JSON()) {
+		t.Errorf("%s is no JSON", picture.JSON())
+	}
+}
