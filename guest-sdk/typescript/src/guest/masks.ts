@@ -1,4 +1,4 @@
-// Keeps the secrets that were read from `env` out of the log. A copy of `env` holds them although no code has named one.
+// Keeps the secrets that were read from `env` out of the log. In the code, they look like settings.
 
 /** A shorter value would also match harmless text. */
 const CHARACTERS_MIN = 8;

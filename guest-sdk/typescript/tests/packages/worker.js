@@ -5,6 +5,7 @@ import { env as imported, waitUntil } from "cloudflare:workers";
 import { Hono } from "hono";
 import { env } from "hono/adapter";
 import { contextStorage, getContext } from "hono/context-storage";
+import { stream } from "hono/streaming";
 
 const app = new Hono().use(contextStorage());
 app.onError((error, c) => c.text(String(error.cause?.message ?? error.message), 500));
@@ -19,7 +20,8 @@ app.get("/shown", (c) => {
   c.executionCtx.passThroughOnException();
   console.log(c.env, imported, { ...c.env }, new Error(c.env.KEY));
   waitUntil(new Promise((resolve) => setTimeout(resolve, 5)).then(() => console.log("after", getContext().req.path)));
-  return c.json([c.env, imported, { ...c.env, added: "kept" }]);
+  const listed = [c.env, imported].map((each) => [Object.entries(each), Object.getOwnPropertyNames(each).map((name) => each[name])]);
+  return c.json([c.env, imported, { ...c.env, added: "kept" }, { ...imported }, listed]);
 });
 
 let firstSnapshot;
@@ -51,6 +53,13 @@ const WAYS = {
   bytes: (url) => fetch(url, { method: "PUT", body: "x".repeat(17_000_000) }),
 };
 app.put("/pass/:way", (c) => WAYS[c.req.param("way")](c.env.STORE, c.req.raw));
+
+app.put("/relay/:way", async (c) => {
+  const way = c.req.param("way");
+  const { body, headers } = await fetch(c.env.STORE);
+  if (way === "doubled") c.header("content-length", headers.get("content-length"));
+  return stream(c, (out) => out.pipe(way === "doubled" ? doubled(body) : body), (_, out) => way === "told" && out.write("sorry"));
+});
 
 async function fileName(quoted, lineEnd = "\r\n") {
   const body = ["--x", `Content-Disposition: form-data; name="f"; filename=${quoted}`, "", "text", "--x--"].join(lineEnd);

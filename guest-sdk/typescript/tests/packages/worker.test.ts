@@ -61,9 +61,10 @@ async function stored(path: string, body: Uint8Array | string): Promise<[length:
   return [incoming.headers["content-length"], bytes];
 }
 
-test("settings and secrets are properties of every kind of env, and another name is logged once", async () => {
+test("every kind of env has the settings and secrets, and the log names what is undefined there or in a copy", async () => {
   expect(await json("/env/GREETING")).toEqual(Array(6).fill("hello"));
-  expect(await json("/env/KEY")).toEqual(Array(6).fill(KEY));
+  expect(await json("/env/KEY")).toEqual([KEY, KEY, KEY, null, null, KEY]);
+  await expect.poll(() => host.log()).toContain("write { ...env, KEY: env.KEY }");
   expect(await json("/env/OTHER")).toEqual(Array(6).fill(null));
   await expect.poll(async () => (await host.log()).match(/env\.\w+ is undefined/g)).toEqual(["env.OTHER is undefined"]);
 });
@@ -73,7 +74,7 @@ test("a setting that a member of the context hides gets a warning", async () => 
   await expect.poll(() => host.log(), { timeout: 30_000 }).toContain('use env.setting("timeout")');
 });
 
-test("neither the log nor JSON shows the secrets of env", async () => {
+test("neither the log, JSON nor a loop shows the secrets of env", async () => {
   const shown = JSON.stringify(await json("/shown"));
   await expect.poll(() => host.log(), { timeout: 30_000 }).toContain("after /shown");
   expect(shown).toContain("hello");
@@ -173,6 +174,22 @@ test("a body that fails, or whose client leaves, does not look complete", async 
   const [incoming] = await left.arrival;
   left.client.destroy();
   await expect(buffer(incoming)).rejects.toThrow("aborted");
+});
+
+test("a relayed body that is cut does not look complete, although Hono swallows its error", async () => {
+  async function afterCut(way: string, headers: Record<string, string> = {}): Promise<string> {
+    const { response, arrival } = put(`/relay/${way}`, "");
+    const [, outgoing] = await arrival;
+    outgoing.writeHead(200, headers).write("one");
+    const pieces = (await response)[Symbol.asyncIterator]();
+    await pieces.next();
+    outgoing.destroy();
+    return text(pieces);
+  }
+  await expect(afterCut("plain")).rejects.toThrow("aborted");
+  await expect(afterCut("doubled", { "content-length": "100" })).rejects.toThrow("aborted");
+  expect(await afterCut("told")).toBe("sorry");
+  await expect.poll(() => host.log(), { timeout: 30_000 }).toContain("after 3 bytes, but the response has ended");
 });
 
 test("what workerd accepts beyond the standard has the same result", async () => {

@@ -3,7 +3,7 @@
 import type { ActionContext } from "../../context.js";
 import { hasHost, host } from "../../host.js";
 import { HttpContext } from "../http/context.js";
-import { bindingNames, describeBinding, hideSecrets, isName, readBinding } from "../http/env.js";
+import { describeBinding, isName, listedNames, readBinding, showAsNames } from "../http/env.js";
 
 function contextFor(what: string): ActionContext {
   if (!hasHost()) {
@@ -18,12 +18,12 @@ function contextFor(what: string): ActionContext {
 
 const running = (): ActionContext => contextFor("env");
 
-export const env: object = new Proxy(hideSecrets({}, running), {
+export const env: object = new Proxy(showAsNames({}, running), {
   get(base, key) {
     return key in base || !isName(key) ? Reflect.get(base, key) : readBinding(contextFor(`env.${key}`), key);
   },
   has: (base, key) => key in base || describeBinding(running(), key) !== undefined,
-  ownKeys: (base) => [...new Set([...Object.keys(base), ...bindingNames(running())])],
+  ownKeys: (base) => [...Object.keys(base), ...listedNames(running(), base)],
   getOwnPropertyDescriptor: (base, key) =>
     Reflect.getOwnPropertyDescriptor(base, key) ?? describeBinding(running(), key),
   set: (base, key, value) => Reflect.set(base, key, value),

@@ -4,7 +4,7 @@ import type { Command } from "../../contract.js";
 import { host } from "../../host.js";
 import type { Claims } from "../../user-call.js";
 import { handOver } from "./hand-over.js";
-import { hideSecrets } from "./env.js";
+import { showAsNames } from "./env.js";
 
 /** A property of each context itself, so that `{ ...env }` has it. */
 const CLIENT_ADDRESS: PropertyDescriptorMap = {
@@ -84,4 +84,4 @@ Object.defineProperty(HttpContext.prototype, "props", {
   },
 });
 
-hideSecrets(HttpContext.prototype, (context) => context);
+showAsNames(HttpContext.prototype, (context) => context);

@@ -1,6 +1,7 @@
 // A handler's `env`: its context, with the settings and granted secrets as further properties, as in a Worker.
 //
 // A deploy or an operator may change them while the instance lives, so a proxy asks for each one when it is read.
+// Unlike in a Worker, secrets are not enumerable: a program that logs or returns its context must not expose them.
 
 import { SETTING } from "../../call.js";
 import type { ActionContext } from "../../context.js";
@@ -18,6 +19,7 @@ const NAME_SHOWN_MAX = 128;
 const declared = new Set<string>();
 const reported = new Set<string>();
 const checkedMembers = new Set<string>();
+let hasReportedListing = false;
 
 export function declareSecrets(names: readonly string[]): void {
   for (const name of names) declared.add(name);
@@ -38,13 +40,26 @@ function settingsOf(context: ActionContext): Map<string, string> {
 /** The SDK's own fields are named like `effects_`. */
 const isOfSdk = (key: Key): boolean => typeof key === "string" && /^[a-z]\w*_$/.test(key);
 
-/** Whether a key could name a binding. `await` asks every object for `then`. */
+/** Whether a key could name a binding. `await` asks every object for `then`, and JSON for `toJSON`. */
 export function isName(key: Key): key is string {
-  return typeof key === "string" && key !== "then";
+  return typeof key === "string" && key !== "then" && key !== "toJSON";
 }
 
-export function bindingNames(context: ActionContext): string[] {
+function bindingNames(context: ActionContext): string[] {
   return [...new Set([...settingsOf(context).keys(), ...secretNames()])];
+}
+
+/** The bindings that a copy or a loop gets. `target` has the properties that code has assigned. */
+export function listedNames(context: ActionContext, target: object): string[] {
+  const secrets = new Set(secretNames().filter((name) => !(name in target)));
+  const [example] = secrets;
+  if (example !== undefined && !hasReportedListing) {
+    hasReportedListing = true;
+    console.warn(
+      `code copies or lists env, which leaves out the secrets ${[...secrets].join(", ")}: they are undefined in a copy, so compare no key with them there; if the copy needs one, write { ...env, ${example}: env.${example} }`,
+    );
+  }
+  return [...settingsOf(context).keys()].filter((name) => !secrets.has(name) && !(name in target));
 }
 
 /** Throws for a secret without a value: a guard would find undefined equal to a missing header. */
@@ -77,11 +92,11 @@ function reportShadowed(context: ActionContext, key: Key): void {
   console.warn(`env.${key} is a member of the context, and not the ${kind} of that name; use env.${kind}("${key}")`);
 }
 
-/** An accessor, so that listing the names reads no secret. */
+/** An accessor, so that `in` reads no secret. */
 export function describeBinding(context: ActionContext, key: Key): PropertyDescriptor | undefined {
   if (!isName(key) || !bindingNames(context).includes(key)) return undefined;
   return {
-    enumerable: true,
+    enumerable: !secretNames().includes(key),
     configurable: true,
     get: () => readBinding(context, key),
     set(this: object, value: unknown) {
@@ -90,20 +105,13 @@ export function describeBinding(context: ActionContext, key: Key): PropertyDescr
   };
 }
 
-/** `this` is an `env`, or a copy such as `{ ...env }`. */
-function toJSON(this: Record<string, unknown>): object {
-  const hidden = ["toJSON", ...secretNames()];
-  const shown = Object.keys(this).filter((name) => !hidden.includes(name) && !isOfSdk(name));
-  return Object.fromEntries(shown.map((name) => [name, this[name]]));
-}
-
-/** Makes the console and JSON show an `env` without its secrets. */
-export function hideSecrets<E extends object>(env: E, contextOf: (env: E) => ActionContext): E {
+/** Makes the console show an `env` as the names of its bindings. */
+export function showAsNames<E extends object>(env: E, contextOf: (env: E) => ActionContext): E {
   function inspect(this: E): string {
     return `env { ${bindingNames(contextOf(this)).join(", ")} }`;
   }
   const hidden = (value: unknown): PropertyDescriptor => ({ value, writable: true, configurable: true });
-  return Object.defineProperties(env, { toJSON: hidden(toJSON), [INSPECT]: hidden(inspect), [CLONE]: hidden(null) });
+  return Object.defineProperties(env, { [INSPECT]: hidden(inspect), [CLONE]: hidden(null) });
 }
 
 /** A member of the context wins over a binding of its name. */
@@ -121,12 +129,9 @@ export const WITH_BINDINGS: ProxyHandler<ActionContext> = {
   has: (context, key) => key in context || describeBinding(context, key) !== undefined,
   ownKeys(context) {
     const own = Reflect.ownKeys(context).filter((key) => !isOfSdk(key));
-    // A copy needs the secrets, or its guards would open. So it also gets what keeps them out of JSON.
-    if (secretNames().length > 0 && !own.includes("toJSON")) own.push("toJSON");
-    return [...own, ...bindingNames(context).filter((name) => !(name in context))];
+    return [...own, ...listedNames(context, context)];
   },
   getOwnPropertyDescriptor(context, key) {
-    if (key === "toJSON") return { value: toJSON, writable: true, enumerable: true, configurable: true };
     return key in context ? Reflect.getOwnPropertyDescriptor(context, key) : describeBinding(context, key);
   },
 };

@@ -5,8 +5,9 @@ import { CommandContext } from "../../context.js";
 import { type Answer, type Command, NONE } from "../../contract.js";
 import type { Loop } from "../../loop.js";
 import { Task } from "../../loop/task.js";
+import { RelayCheck } from "../web/cut-bodies.js";
 import { DECODED } from "../web/decoded.js";
-import { forgetLengths, isLengthOfOther } from "../web/lengths.js";
+import { forgetLengths, isLengthOfOther, parseLength } from "../web/lengths.js";
 import { chunkOf } from "../web/idl.js";
 import { NULL_BODY } from "../web/statuses.js";
 import { HttpContext } from "./context.js";
@@ -60,9 +61,11 @@ export async function respond(app: App, context: HttpContext, { payload }: Comma
       if (hasBody) await sendBytes(send, body, false);
     } else {
       let sent = DECODED.has(body) ? without(headers, "content-length", "content-encoding") : headers;
+      const length = response.headers.get("content-length");
+      const relay = new RelayCheck(running, parseLength(length));
       // A range states its length in `content-range` too.
-      if (status !== 206 && isLengthOfOther(response.headers.get("content-length"), body)) sent = without(sent, "content-length");
-      await sendStream(send, { status, headers: sent, more: method !== "HEAD" && !NULL_BODY.includes(status) }, body, running.signal);
+      if (status !== 206 && isLengthOfOther(length, body)) sent = without(sent, "content-length");
+      await sendStream(send, { status, headers: sent, more: method !== "HEAD" && !NULL_BODY.includes(status) }, body, running.signal, relay);
     }
     return NONE;
   } finally {
@@ -117,7 +120,7 @@ async function sendBytes(send: Send, bytes: Uint8Array, more: boolean): Promise<
 }
 
 /** The head leaves at once, so that a client of server-sent events knows that it is connected. */
-async function sendStream(send: Send, head: Partial<HandlerResponse>, body: Stream, signal: AbortSignal): Promise<void> {
+async function sendStream(send: Send, head: Partial<HandlerResponse>, body: Stream, signal: AbortSignal, relay: RelayCheck): Promise<void> {
   const reader = body.getReader();
   const cancel = (reason?: unknown): void => void reader.cancel(reason).catch(() => {});
   signal.addEventListener("abort", () => cancel(signal.reason));
@@ -126,10 +129,13 @@ async function sendStream(send: Send, head: Partial<HandlerResponse>, body: Stre
     await send(head);
     if (!head.more) return cancel();
     for (let read = await reader.read(); !read.done; read = await reader.read()) {
-      await sendBytes(send, chunkOf(read.value, "a Response"), true);
+      const chunk = chunkOf(read.value, "a Response");
+      relay.sentBytes += chunk.length;
+      await sendBytes(send, chunk, true);
     }
     // A body that was cut short must not look complete.
     signal.throwIfAborted();
+    relay.end();
     await send({});
   } catch (error) {
     cancel(error);

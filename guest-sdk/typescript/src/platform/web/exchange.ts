@@ -1,10 +1,12 @@
 // What `fetch` does between a Request and a Response. It uses only public interfaces, so the test kit runs it on Node's classes.
 
 import type { Entry } from "../../contract.js";
+import { loop } from "../../loop.js";
 import { type OpenRequest, openRequest } from "../../requests.js";
+import { cutBodies } from "./cut-bodies.js";
 import { readDataUrl } from "./data-url.js";
 import { DECODED } from "./decoded.js";
-import { noteReceivedLength, parseLength } from "./lengths.js";
+import { lengthOf, noteReceivedLength, parseLength } from "./lengths.js";
 import { headersOf, referrerFor } from "./request-headers.js";
 import { NULL_BODY, PHRASES, REDIRECTS } from "./statuses.js";
 import { isWhole, prepareBody, Upload } from "./upload.js";
@@ -113,6 +115,11 @@ function decoded(body: ReadableStream<Uint8Array>, headers: Headers): ReadableSt
 class Abortable {
   private controller: ReadableByteStreamController | undefined;
   private received: readonly Entry[] = [];
+  private receivedBytes = 0;
+  private length: number | undefined;
+  private isRead = false;
+  private isClosed = false;
+  private readonly running = loop("fetch");
 
   constructor(
     private readonly open: OpenRequest,
@@ -120,11 +127,13 @@ class Abortable {
     private readonly upload: Upload | undefined,
   ) {
     signal?.addEventListener("abort", this.aborted);
-    upload?.sendTo(open).catch((error: unknown) => this.close(error));
+    upload?.sendTo(open).catch((error: unknown) => this.fail(error));
   }
 
   private readonly aborted = () => {
-    this.close(this.signal!.reason);
+    // An abort is the usual way to end an endless stream.
+    if (this.length === undefined && this.signal!.reason?.name !== "TimeoutError") this.close(this.signal!.reason);
+    else this.fail(this.signal!.reason);
     this.controller?.error(this.signal!.reason);
   };
 
@@ -142,10 +151,12 @@ class Abortable {
 
   body(): ReadableStream<Uint8Array> {
     const pull = async (controller: ReadableByteStreamController) => {
+      this.isRead = true;
       const piece = await this.open.read().catch((cause: unknown) => {
-        this.close(cause);
+        this.fail(cause);
         throw new TypeError("terminated", { cause });
       });
+      this.receivedBytes += piece?.length ?? 0;
       // The stream takes the buffer away, and a test's fake may use its own again.
       if (piece) return controller.enqueue(new Uint8Array(piece));
       this.close();
@@ -158,10 +169,20 @@ class Abortable {
     };
     const stream = new ReadableStream({ type: "bytes", start, pull, cancel: (reason) => this.close(reason) });
     noteReceivedLength(stream, this.received);
+    this.length = lengthOf(stream);
     return stream;
   }
 
+  private fail(cause: unknown): void {
+    const { receivedBytes, length } = this;
+    // The stream's own `cancel` also rejects a pending read.
+    const isCut = this.isRead && !this.isClosed && receivedBytes !== length;
+    if (isCut) cutBodies.set(this.running, { receivedBytes, length, cause });
+    this.close(cause);
+  }
+
   close(reason?: unknown): void {
+    this.isClosed = true;
     this.signal?.removeEventListener("abort", this.aborted);
     this.open.cancel(reason);
     this.upload?.cancel(reason);
