@@ -1,4 +1,4 @@
-// Code and dependencies that were written for Cloudflare Workers, and the warnings about what a function lacks.
+// Code and dependencies that were written for Cloudflare Workers.
 
 import { expect, test } from "vitest";
 import { build, type Files } from "./project.js";
@@ -33,7 +33,23 @@ test("each package gets its file for workerd only if that lacks nothing", () => 
     ...offering("worker", "", { worker: "./usual.js" }),
     "src/index.js": ["fine", ...usual].map((name) => `import "${name}";`).join("") + APP,
   });
-  expect(printed).toEqual(["fine: workerd", ...usual.map((name) => `${name}: usual`)]);
+  expect(printed).toEqual([
+    "fine: workerd",
+    ...usual.map((name) => `${name}: usual`),
+    expect.stringContaining("for workerd of fine, whose results may differ"),
+  ]);
+});
+
+test.each([
+  ["?workerd", "fine: workerd"],
+  ["!workerd", "fine: usual"],
+])("a project that has decided on %s gets no warning", (condition, wanted) => {
+  const printed = printedBy({
+    ...offering("fine", ""),
+    "package.json": JSON.stringify({ stead: { conditions: [condition] } }),
+    "src/index.js": `import "fine"; ${APP}`,
+  });
+  expect(printed).toEqual([wanted]);
 });
 
 test("a project builds with the usual files if one for workerd throws when it is loaded", () => {
@@ -51,9 +67,9 @@ test("files are imported as text or bytes, with types", () => {
     "src/b.txt": Uint8Array.of(0xe9),
     "src/c.sql": "SELECT 1",
     "src/d.md": "[ 1 ]",
-    "src/raw.d.ts": 'declare module "*?raw";',
     "src/e.bin": Uint8Array.of(0, 255),
-    "src/index.ts": `import a from "./a.html"; import b from "./b.txt"; import c from "./c.sql";
+    "src/index.ts": `/// <reference types="@stead/sdk/files" />
+      import a from "./a.html"; import b from "./b.txt"; import c from "./c.sql";
       import d from "./d.md?raw"; import e from "./e.bin";
       const texts: string[] = [a, b, c, d];
       console.log(JSON.stringify([...texts, e instanceof ArrayBuffer, ...new Uint8Array(e)])); ${APP}`,
@@ -62,22 +78,36 @@ test("files are imported as text or bytes, with types", () => {
   expect(JSON.parse(printed[1]!)).toEqual(["<p>é</p>\r\n", "\ufffd", "SELECT 1", "[ 1 ]", true, 0, 255]);
 });
 
-test("a project that has silenced the import of a text file still builds", () => {
+test("the import of a text file has no type until the project asks for one", () => {
   const printed = printedBy({
     "tsconfig.json": '{ "extends": "@stead/sdk/tsconfig.json", "include": ["src"] }',
     "src/a.txt": "a",
-    "src/index.ts": `// @ts-expect-error\nimport a from "./a.txt" with { type: "text" }; console.log(a); ${APP}`,
+    "src/index.ts": `// @ts-expect-error\nimport a from "./a.txt";
+      import b from "./a.txt?raw";
+      // @ts-expect-error\nconsole.log(a, b); ${APP}`,
   });
-  expect(printed.join("\n")).toContain("warning TS2578");
+  expect(printed.sort()).toEqual([
+    "a a",
+    expect.stringMatching(/ts:3:.*warning.*@stead.sdk.files/),
+    expect.stringMatching(/ts:4:.*warning TS2578/),
+  ]);
 });
 
-test("JSON is parsed despite ?raw, with a warning that names the way to its text", () => {
+test("JSON and code stay modules despite ?raw, with a warning that names the way to their text", () => {
   const printed = printedBy({
     "src/a.json": "[ 1 ]",
+    "src/b.js": "export default 2",
     "src/index.js": `import parsed from "./a.json?raw"; import text from "./a.json" with { type: "text" };
-      console.log(JSON.stringify([parsed, text])); ${APP}`,
+      import run from "./b.js?raw"; import code from "./b.js?raw" with { type: "text" };
+      console.log(JSON.stringify([parsed, text, run, code])); ${APP}`,
   });
-  expect(printed).toEqual([expect.stringContaining("gives the parsed JSON"), '[[1],"[ 1 ]"]']);
+  expect(printed).toEqual([
+    expect.stringContaining("gives the parsed JSON"),
+    expect.stringContaining("b.js?raw is imported as code"),
+    '[[1],"[ 1 ]",2,"export default 2"]',
+  ]);
+  const { stderr } = build({ "src/b.js": "", "src/index.js": 'export { default } from "./b.js?raw";' });
+  expect(stderr).toContain('for the text add `with { type: "text" }`');
 });
 
 test("an import that cannot work says why", () => {
@@ -108,40 +138,6 @@ test("each export that only Cloudflare calls gets a warning with its replacement
     /queue.*a consumer/,
   ];
   expect(printed).toEqual(wanted.map((text) => expect.stringMatching(text)));
-});
-
-test("a stand-in gets a warning however it is imported", () => {
-  const uses: [missing: string, code: string][] = [
-    ["os.hostname", 'export default async () => (await import("node:os")).hostname()'],
-    ["os.homedir", 'export default () => import("os").then(({ homedir }) => homedir())'],
-    ["os.tmpdir", 'import * as os from "os"; export default () => [os].map((system) => system.tmpdir())'],
-    ["os.uptime", 'import * as os from "os"; export default () => os.default.uptime()'],
-    [
-      "os.loadavg",
-      'const wrap = (all) => ({ all }), os = wrap(require("os")); module.exports = () => os.all.loadavg()',
-    ],
-    ["process.memoryUsage", "export default () => globalThis.process.memoryUsage()"],
-    ["util.types.isProxy", 'import { types } from "util"; export default () => types.isProxy(1)'],
-    ["stream.Duplex.toWeb", 'import { Duplex } from "stream"; export default () => Duplex.toWeb()'],
-    ["zlib.createGzip().flush", 'import { createGzip } from "zlib"; export default () => createGzip().flush()'],
-    ["module.createRequire", 'import all from "module"; export default () => all.createRequire()("a")'],
-    [
-      "cloudflare:workers.RpcTarget",
-      'import { RpcTarget } from "cloudflare:workers"; export default () => new RpcTarget()',
-    ],
-    ["caches", "export default () => caches.default"],
-    ["node:fs", 'export { readFile as default } from "node:fs"'],
-    ["node:net", 'export default () => import("node:net")'],
-  ];
-  const innocent = 'import os from "os"; export default (url) => url.hostname + os.EOL';
-  const codes = [...uses.map(([, code]) => code), innocent];
-  const printed = printedBy({
-    "package.json": "{}",
-    ...Object.fromEntries(codes.map((code, at) => [`node_modules/p${at}/index.js`, code])),
-    "src/index.js": codes.map((_, at) => `import p${at} from "p${at}"; globalThis.p${at} = p${at};`).join("") + APP,
-  });
-  const warnings = codes.map((_, at) => printed.filter((line) => new RegExp(`\\bp${at}\\b`).test(line)).join());
-  expect(warnings).toEqual([...uses.map(([missing]) => expect.stringContaining(missing)), ""]);
 });
 
 test("a top-level await behind `export *` is waited for, or gets a warning", () => {

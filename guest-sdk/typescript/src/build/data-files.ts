@@ -8,16 +8,20 @@ import type { Project } from "./project.js";
 
 const RAW = "?raw";
 const NAMESPACE = "stead-text";
+/** Such files were imported as modules before `?raw` had a meaning, and a project keeps its results. */
+const MODULE = /\.([cm]?[jt]s|[jt]sx|json|module\.css)$/;
+const FOR_THE_TEXT = `remove ${RAW}, and for the text add \`with { type: "text" }\``;
 
 export function dataFiles({ dir }: Project): Plugin {
   return {
     name: "data",
     setup(build) {
-      build.onResolve({ filter: /\?raw$/ }, async ({ path, kind, resolveDir }) => {
+      build.onResolve({ filter: /\?raw$/ }, async ({ path, kind, resolveDir, with: attributes }) => {
+        if ("type" in attributes) return undefined;
         const found = await build.resolve(path.slice(0, -RAW.length), { kind, resolveDir });
-        // Such an import has been parsed since before `?raw` had a meaning, and a project keeps its results.
-        if (found.path.endsWith(".json")) {
-          const text = `${path} gives the parsed JSON; remove ${RAW}, and for the text add \`with { type: "text" }\``;
+        if (MODULE.test(found.path)) {
+          const result = found.path.endsWith(".json") ? "gives the parsed JSON" : "is imported as code";
+          const text = `${path} ${result}; ${FOR_THE_TEXT}`;
           return { path: found.path, suffix: RAW, warnings: [{ text }] };
         }
         // Without a result, esbuild says which import has no file.
@@ -35,8 +39,10 @@ export function dataFiles({ dir }: Project): Plugin {
   };
 }
 
-/** In place of esbuild's error about a file with another ending. */
+/** In place of esbuild's errors about a file that was meant as data. */
 export function dataAdvice(error: string): string | undefined {
+  const code = /^No matching export in "(.*\?raw)" for import "default"$/.exec(error)?.[1];
+  if (code !== undefined) return `${code} is imported as code; ${FOR_THE_TEXT}`;
   const file = /^No loader is configured for ".*" files: (.*)$/.exec(error)?.[1];
   if (file === undefined) return undefined;
   return `${file} is not code; add ${RAW} to the import for its text, or give it the ending .bin for its bytes`;

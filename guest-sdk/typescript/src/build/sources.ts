@@ -151,10 +151,15 @@ function lastWhere<T>(sorted: readonly T[], isEarly: (item: T) => boolean): numb
   return low - 1;
 }
 
+/** The installed package that a file belongs to. */
+export function packageAt(name: string): string | undefined {
+  return /^(?:.*\/)?node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(name)?.[1];
+}
+
 function sourceAt(project: Project, path: string): Source {
   const name = relative(project.dir, path).split(sep).join("/");
   if (path.startsWith(PLATFORM)) return { name, isOwn: false, owner: PLATFORM_OWNER };
   if (path.startsWith(SDK) || name.startsWith(`${project.generated}/`) || /stead(-\w+)?:/.test(name)) return { name, isOwn: false, owner: undefined };
-  const inPackage = /^(?:.*\/)?node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(name)?.[1];
+  const inPackage = packageAt(name);
   return { name, isOwn: !inPackage, owner: inPackage ? `the package ${inPackage}` : name };
 }

@@ -10,7 +10,10 @@ import { withoutGoTrace } from "./go-tools.js";
 import type { WarmTypes } from "./warm-types.js";
 
 /** An expected error has not occurred. Any type that a later SDK adds can cause that, and must not break a build. */
-const UNUSED_DIRECTIVE = "TS2578:";
+const UNUSED_DIRECTIVE = /error (?=TS2578:)/g;
+/** The bundler reports such a file if it is really missing. */
+const UNTYPED_FILE = /error TS2307: Cannot find module '(.*(?:\.(?:html|txt|sql|bin)|\?raw))' .*/g;
+const FILE_TYPES = 'warning TS2307: $1 has no type; begin this file with /// <reference types="@stead/sdk/files" />';
 
 /** Throws the compiler's report. `warm` saves the start of a compiler if there is nothing to report. */
 export async function typecheck(dir: string, warm?: WarmTypes): Promise<void> {
@@ -22,10 +25,10 @@ export async function typecheck(dir: string, warm?: WarmTypes): Promise<void> {
   const ended = promisify(execFile)(process.execPath, [compiler, "--noEmit", "--pretty", "false"], { cwd: dir });
   const report = await ended.then(() => "", ({ stdout, stderr, message }): string => stdout + stderr || message);
   if (!report) return;
-  const plain = withPlainPlaces(report);
-  const isHarmless = plain.split("\n").every((line) => line.includes(`error ${UNUSED_DIRECTIVE}`));
+  const plain = withPlainPlaces(report).replace(UNUSED_DIRECTIVE, "warning ").replace(UNTYPED_FILE, FILE_TYPES);
+  const isHarmless = plain.split("\n").every((line) => line.includes(": warning TS"));
   if (!isHarmless) throw new Failure(withHints(plain));
-  process.stderr.write(`${plain.replaceAll(`error ${UNUSED_DIRECTIVE}`, `warning ${UNUSED_DIRECTIVE}`)}\n`);
+  process.stderr.write(`${plain}\n`);
 }
 
 /** The project's own `tsc`, if it is installed. */

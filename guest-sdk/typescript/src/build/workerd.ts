@@ -2,28 +2,38 @@
 //
 // Such a file often uses `node:crypto` or `AsyncLocalStorage`, where the one for browsers is slow or needs a window. But it may
 // also need what only Cloudflare has. So the condition is not set for the whole bundle: each import that it would change
-// is bundled both ways, and keeps its usual file if the other one lacks anything more.
+// is bundled both ways, and keeps its usual file if the other one lacks anything more. No build can tell whether
+// both files give the same results, so it names each exchange until the project has decided.
 
 import { existsSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { build, type OnResolveArgs, type Plugin, type ResolveResult } from "esbuild";
 import { Failure, ToolLost } from "./failure.js";
 import type { Project } from "./project.js";
 import { withResolution } from "./resolution.js";
+import { packageAt } from "./sources.js";
 
 const WORKERD = "workerd";
 /** Among a project's conditions, this keeps all packages to their usual files. */
 const NOT_WORKERD = "!workerd";
+/** This accepts the build's choice. */
+const WORKERD_IF_WORKING = "?workerd";
+
+/** A file for `workerd` that an import gets. */
+interface Choice extends ResolveResult {
+  /** The import has no other file. */
+  isOnly?: true;
+}
 
 /** Lists what a file and its imports need and a function does not have. Undefined if they cannot be bundled. */
 export type LacksOf = (project: Project, file: string) => Promise<string[] | undefined>;
 
 export class WorkerdFiles {
-  /** The imports that have got such a file since `beginBundle`. */
-  private readonly taken = new Set<string>();
+  /** The files that imports have got since `beginBundle`, by their paths. */
+  private readonly taken = new Map<string, Choice>();
   /** By the place where a package.json is sought, the path and text of the one that is found, if it offers such files. */
   private readonly offers = new Map<string, string | undefined>();
-  private readonly choices = new Map<string, Promise<ResolveResult | undefined>>();
+  private readonly choices = new Map<string, Promise<Choice | undefined>>();
 
   constructor(private readonly lacksOf: LacksOf) {}
 
@@ -39,10 +49,17 @@ export class WorkerdFiles {
     build: (project: Project) => Promise<T>,
   ): Promise<T> {
     try {
-      return await build(project);
+      const built = await build(project);
+      const exchanged = [...this.taken.values()].filter(({ isOnly }) => !isOnly);
+      if (exchanged.length > 0 && !project.conditions.includes(WORKERD_IF_WORKING)) {
+        warn(
+          `the build takes the files for workerd of ${packagesOf(project, exchanged)}, whose results may differ from those for browsers; write "stead": { "conditions": ["${WORKERD_IF_WORKING}"] } into package.json to accept that, or ["${NOT_WORKERD}"] to keep those for browsers`,
+        );
+      }
+      return built;
     } catch (error) {
       if (!(error instanceof Failure) || error instanceof ToolLost || this.taken.size === 0) throw error;
-      const names = [...this.taken].sort().join(", ");
+      const names = packagesOf(project, [...this.taken.values()]);
       const built = await build({ ...project, conditions: [...project.conditions, NOT_WORKERD] }).catch(() =>
         Promise.reject(error),
       );
@@ -66,7 +83,7 @@ export class WorkerdFiles {
           if (!this.choices.has(key)) this.choices.set(key, this.choose(project, request));
           const chosen = await this.choices.get(key);
           if (!chosen) return undefined;
-          this.taken.add(request.path);
+          this.taken.set(chosen.path, chosen);
           return { path: chosen.path, sideEffects: chosen.sideEffects };
         });
       },
@@ -86,17 +103,22 @@ export class WorkerdFiles {
     return inOrAbove(resolveDir);
   }
 
-  private async choose(project: Project, request: OnResolveArgs): Promise<ResolveResult | undefined> {
+  private async choose(project: Project, request: OnResolveArgs): Promise<Choice | undefined> {
     const asWorkerd = { ...project, conditions: [...project.conditions, WORKERD] };
     const [usual, other] = await Promise.all([resolved(project, request), resolved(asWorkerd, request)]);
     if (!other.path || other.path === usual.path) return undefined;
-    if (!usual.path) return other;
+    if (!usual.path) return { ...other, isOnly: true };
     const lacks = await this.lacksOf(asWorkerd, other.path);
     if (!lacks) return undefined;
     if (lacks.length === 0) return other;
     const usualLacks = await this.lacksOf(project, usual.path);
     return !usualLacks || lacks.every((lack) => usualLacks.includes(lack)) ? other : undefined;
   }
+}
+
+function packagesOf({ dir }: Project, choices: readonly Choice[]): string {
+  const files = choices.map(({ path }) => relative(dir, path).replaceAll("\\", "/"));
+  return [...new Set(files.map((file) => packageAt(file) ?? file))].sort().join(", ");
 }
 
 function offerIn(file: string): string | undefined {
