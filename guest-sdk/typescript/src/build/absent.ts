@@ -1,36 +1,19 @@
 // Finds code that refers to a missing part of a module that otherwise works, such as Brotli in `node:zlib`.
 //
 // A module is followed through variables. If code passes it on in another way, as `import()` does, every property of that
-// package counts that has the name of a missing part.
+// package counts that has the name of a missing part. In other packages, a call of such a property counts.
 
 import type { AnyNode } from "acorn";
-import { isAvailable } from "./builtins.js";
-import { keyOf } from "./references.js";
+import { ModuleVariables, plain } from "./module-variables.js";
+import { GLOBAL_OBJECTS, keyOf } from "./references.js";
 import { PLATFORM_OWNER, type Sources } from "./sources.js";
-import { assignedBy, ofType, PieceResults } from "./syntax.js";
+import { ALIASES, MEMBERS, NO_STREAMS, ONLY_OF_PROCESS, ZLIB_OPTIONS } from "./stand-ins.js";
+import { assignedBy, ends, ofType, PieceResults } from "./syntax.js";
 
 const BROTLI = /^(Dec|C)ompressionStream$/;
-/** The stand-ins that are properties and no exports. */
-const MEMBERS = [
-  ..."abort chdir cpuUsage kill memoryUsage resourceUsage umask uptime".split(" ").map((name) => `process.${name}`),
-  "stream.Duplex.fromWeb",
-  "stream.Duplex.toWeb",
-  "diagnostics_channel.tracingChannel().subscribe",
-  ..."Gzip Gunzip Deflate Inflate DeflateRaw InflateRaw Unzip".split(" ").map((kind) => `zlib.create${kind}().flush`),
-];
-/** By the name of the platform's variable, the exports that lead to a stand-in. */
-const HOLDERS = new Map([
-  ["util_types_default", "util.types"],
-  ...MEMBERS.flatMap((member): [string, string][] => {
-    const [module, name, key] = member.replace("()", "").split(".");
-    return key ? [[name!, `${module}.${name}`]] : [];
-  }),
-]);
 
-const OF_PLATFORM = new RegExp(`^(\\$module_|require_|createRequire|${[...HOLDERS.keys()].join("|")})`);
-
-/** esbuild numbers the variables that have the same name. */
-const plain = (node: AnyNode): string => (node.type === "Identifier" ? node.name.replace(/\d+$/, "") : "");
+const moduleOf = (path: string): string => path.split(".")[0]!.replace("/", "_");
+const nameOf = (node: AnyNode): string => (node.type === "MemberExpression" ? (keyOf(node.property, node.computed) ?? "") : plain(node));
 const lastKey = (name: string): string => name.slice(name.lastIndexOf(".") + 1);
 /** The project's own files count as one package. */
 const packageOf = (owner: string): string => (owner.startsWith("the package ") ? owner : "");
@@ -38,91 +21,11 @@ const packageOf = (owner: string): string => (owner.startsWith("the package ") ?
 const readings = new PieceResults<Map<string, AnyNode[]>>();
 /** Variables of which a property is read at once, also after a call. */
 const dereferenced = new WeakSet<AnyNode>();
-
-/** What the variables of a bundle hold of the modules. Variables at its top have unique names. */
-class ModuleVariables {
-  /** Those with a missing export, such as `os.hostname`. */
-  readonly absent = new Map<string, string>();
-  /** Those with a module or a part of it, such as `os` or `stream.Duplex`. */
-  readonly paths = new Map<string, string>();
-  /** The mentions that only hand a module to another variable. */
-  readonly followed = new Set<AnyNode>();
-  /** The patterns that take a module apart. */
-  readonly patterns = new Map<AnyNode, string>();
-
-  constructor(tree: AnyNode, private readonly sources: Sources) {
-    for (const { id } of ofType(tree, "FunctionDeclaration")) if (id) this.addDeclared(id);
-    const assignments = ofType(tree, "VariableDeclarator", "AssignmentExpression").sort((one, other) => one.start - other.start);
-    for (const call of ofType(tree, "CallExpression")) {
-      if (call.callee.type === "Identifier" && call.callee.name === "__export") this.addNamespace(call.arguments);
-    }
-    for (const node of assignments) {
-      const [target, value] = assignedBy(node);
-      if (target && value && target.type !== "MemberExpression") this.addAssigned(target, value);
-    }
-  }
-
-  pathOf(node: AnyNode): string | undefined {
-    if (node.type === "Identifier") return this.paths.get(node.name) ?? (/^process\d*$/.test(node.name) ? "process" : undefined);
-    if (node.type === "CallExpression") {
-      const callee = this.pathOf(node.callee);
-      return callee?.includes(".") ? `${callee}()` : callee;
-    }
-    if (node.type !== "MemberExpression") return undefined;
-    const object = this.pathOf(node.object);
-    const key = keyOf(node.property, node.computed);
-    if (key === "process" && /^global(This)?$/.test(plain(node.object))) return key;
-    return object === undefined || key === "default" ? object : `${object}.${key}`;
-  }
-
-  private addDeclared(variable: AnyNode & { name: string }): void {
-    if (!OF_PLATFORM.test(variable.name)) return;
-    const name = plain(variable);
-    // These names come from `builtins.ts`. esbuild makes the second one for `require("os")`.
-    const module = /^\$module_(\w+)$|^require_(\w+)_require$/.exec(name);
-    if (module) this.paths.set(variable.name, module[1] ?? module[2]!);
-    if (name !== "createRequire" && !HOLDERS.has(name)) return;
-    if (this.sources.ownerOf(variable) !== PLATFORM_OWNER) return;
-    if (name === "createRequire") this.absent.set(variable.name, "module.createRequire");
-    else this.paths.set(variable.name, HOLDERS.get(name)!);
-  }
-
-  /** esbuild fills a namespace with `__export(os_exports, { default: () => $module_os, .. })`. */
-  private addNamespace([variable, getters]: AnyNode[]): void {
-    if (variable?.type !== "Identifier" || getters?.type !== "ObjectExpression") return;
-    for (const getter of getters.properties) {
-      if (getter.type !== "Property" || getter.value.type !== "ArrowFunctionExpression") continue;
-      const key = keyOf(getter.key, false);
-      const module = /^(?:\$module_|(?=process$))(\w+)$/.exec(plain(getter.value.body))?.[1];
-      if (key === "default" && module) this.paths.set(variable.name, module);
-      if (key === "WorkflowEntrypoint") this.paths.set(variable.name, "cloudflare:workers");
-    }
-  }
-
-  private addAssigned(target: AnyNode, value: AnyNode): void {
-    const path = this.pathOf(value);
-    if (path !== undefined) this.followed.add(target).add(value.type === "CallExpression" ? value.callee : value);
-    this.bind(target, path);
-    if (target.type !== "Identifier" || value.type !== "CallExpression") return;
-    const [name] = value.arguments;
-    if (name?.type !== "Literal" || !/^missing(Group)?$/.test(plain(value.callee))) return;
-    // The import of any other module gets a warning of its own.
-    const module = String(name.value).split(".")[0]!;
-    if (module === "cloudflare:workers" || isAvailable(module)) this.absent.set(target.name, String(name.value));
-  }
-
-  private bind(target: AnyNode, path: string | undefined): void {
-    if (target.type === "Identifier") {
-      if (path !== undefined) this.paths.set(target.name, path);
-      this.addDeclared(target);
-    }
-    if (target.type !== "ObjectPattern") return;
-    if (path !== undefined) this.patterns.set(target, path);
-    for (const part of target.properties) {
-      if (part.type === "Property") this.bind(part.value, path && `${path}.${keyOf(part.key, part.computed)}`);
-    }
-  }
-}
+/** Variables of which a property with a computed name is read. */
+const indexed = new WeakSet<AnyNode>();
+const called = new WeakSet<AnyNode>();
+/** Operands of `typeof`, `!` or a comparison, and conditions. */
+const tested = new WeakSet<AnyNode>();
 
 /** One for each file or package. */
 export function absenceWarnings(tree: AnyNode, sources: Sources): string[] {
@@ -133,48 +36,147 @@ export function absenceWarnings(tree: AnyNode, sources: Sources): string[] {
 
 /** The missing parts, by the file or package that refers to them. */
 export function absences(tree: AnyNode, sources: Sources): Map<string, Set<string>> {
-  const variables = new ModuleVariables(tree, sources);
-  const names = [...variables.absent.values(), ...MEMBERS];
-  const keys = new Set(names.map(lastKey));
-  const byOwner = new Map<string, Set<string>>();
-  const add = (node: AnyNode, name: string): void => {
-    const owner = sources.ownerOf(node);
-    if (owner === undefined || owner === PLATFORM_OWNER) return;
-    byOwner.set(owner, (byOwner.get(owner) ?? new Set<string>()).add(name));
-  };
-  for (const node of ofType(tree, "NewExpression")) {
-    const [format] = node.arguments;
-    const isBrotli = format?.type === "Literal" && format.value === "brotli" && BROTLI.test(plain(node.callee));
-    if (isBrotli) add(node, `${plain(node.callee)}("brotli")`);
+  return new AbsenceSearch(tree, sources).run();
+}
+
+/** A package's mention of a variable that holds a module, or a part of one. */
+interface Mention {
+  package: string;
+  way: "read" | "indexed" | "passed";
+}
+
+class AbsenceSearch {
+  private readonly variables: ModuleVariables;
+  /** The missing parts, by their last keys. */
+  private readonly names = new Map<string, string[]>();
+  /** By module. */
+  private readonly mentions = new Map<string, Mention[]>();
+  private readonly byOwner = new Map<string, Set<string>>();
+
+  constructor(private readonly tree: AnyNode, private readonly sources: Sources) {
+    this.variables = new ModuleVariables(tree, sources);
+    for (const name of [...this.variables.absent.values(), ...MEMBERS]) append(this.names, lastKey(name), name);
   }
 
-  const properties: [node: AnyNode, key: string][] = [];
-  /** Each is a package, and a module that it passes on. */
-  const passed = new Set<string>();
-  for (const piece of readingsOf(tree)) {
-    for (const [name, nodes] of piece) {
-      if (!keys.has(name) && !variables.absent.has(name) && !variables.paths.has(name)) continue;
-      for (const node of nodes) {
-        const owner = sources.ownerOf(node);
-        if (owner === undefined || owner === PLATFORM_OWNER) continue;
-        if (node.type !== "Identifier") properties.push([node, name]);
-        else if (variables.absent.has(name)) add(node, variables.absent.get(name)!);
-        else if (!dereferenced.has(node) && !variables.followed.has(node)) {
-          const path = variables.paths.get(name);
-          // Nearly every package tests for the global `process`.
-          if (path !== "process" || name.startsWith("process_exports")) passed.add(`${packageOf(owner)} ${path}`);
+  run(): Map<string, Set<string>> {
+    const { absent, paths } = this.variables;
+    const properties: [node: AnyNode, key: string][] = [];
+    for (const piece of readingsOf(this.tree)) {
+      for (const [name, nodes] of piece) {
+        if (!this.names.has(name) && !absent.has(name) && !paths.has(name)) continue;
+        for (const node of nodes.filter((node) => this.packageAt(node) !== undefined)) {
+          if (node.type !== "Identifier") properties.push([node, name]);
+          else if (absent.has(name)) this.add(node, absent.get(name)!);
+          else if (paths.has(name)) this.noteMention(node, paths.get(name)!);
         }
       }
     }
+    for (const [node, key] of properties) this.checkProperty(node, key);
+    this.checkComputedNames();
+    this.checkArguments();
+    if (this.mentions.has("zlib")) this.checkZlibOptions();
+    return this.byOwner;
   }
-  for (const [node, key] of properties.filter(([, key]) => keys.has(key))) {
-    const object = node.type === "MemberExpression" ? variables.pathOf(node.object) : variables.patterns.get(node);
-    for (const name of names.filter((name) => name.endsWith(`.${key}`))) {
-      const isPossible = !name.includes("()") && passed.has(`${packageOf(sources.ownerOf(node)!)} ${name.split(".")[0]!.replace("/", "_")}`);
-      if (isPossible || spelled(name) === spelled(`${object}.${key}`)) add(node, name);
+
+  private noteMention(node: AnyNode & { name: string }, path: string): void {
+    // Local variables of other packages may have the name of one that holds a result.
+    if (path.includes("()")) return;
+    // Nearly every package tests for the global `process`.
+    const isModule = !path.includes(".") && (path !== "process" || node.name.startsWith("process_exports"));
+    let way: Mention["way"] = "read";
+    if (isModule && indexed.has(node)) way = "indexed";
+    if (isModule && !dereferenced.has(node) && !tested.has(node) && !this.variables.followed.has(node)) way = "passed";
+    append(this.mentions, moduleOf(path), { package: this.packageAt(node)!, way });
+  }
+
+  private checkProperty(node: AnyNode, key: string): void {
+    const object = node.type === "MemberExpression" ? this.variables.pathOf(node.object) : this.variables.patterns.get(node);
+    const spellings = object === undefined ? [] : [object, ALIASES.get(object) ?? object].map((path) => spelled(`${path}.${key}`));
+    for (const name of this.names.get(key) ?? []) {
+      const isExact = spellings.includes(spelled(name));
+      if (name.includes("()")) {
+        if (isExact && this.isMentioned(name, node)) this.add(node, name);
+      } else if (isExact || this.isMentioned(name, node, "passed")) {
+        this.add(node, name);
+      } else if (object === undefined) {
+        const isPassed = this.mentions.get(moduleOf(name))?.some(({ way }) => way === "passed");
+        const isPossible = isPassed || ONLY_OF_PROCESS.includes(name);
+        if (isPossible && this.mayCallModule(node, key)) this.add(node, `${name} (if it is given that module)`);
+      }
     }
   }
-  return byOwner;
+
+  /** True for `system.hostname()`, but not for `url.hostname` or `Array.isArray(..)`. */
+  private mayCallModule(node: AnyNode, key: string): boolean {
+    if (node.type === "MemberExpression") {
+      return called.has(node) && node.object.type !== "ThisExpression" && !/^([A-Z]|console$)/.test(plain(node.object));
+    }
+    if (node.type !== "ObjectPattern") return false;
+    const part = node.properties.find((part) => part.type === "Property" && keyOf(part.key, part.computed) === key);
+    const variable = part?.type === "Property" ? (keyOf(part.value, false) ?? "") : "";
+    const isCall = (use: AnyNode): boolean => use.type === "Identifier" && called.has(use) && this.sources.fileOf(use) === this.sources.fileOf(node);
+    return readingsOf(this.tree).some((piece) => piece.get(variable)?.some(isCall));
+  }
+
+  /** With `zlib[method]`, each string of the package may be the name. */
+  private checkComputedNames(): void {
+    if (![...this.mentions.values()].flat().some(({ way }) => way === "indexed")) return;
+    for (const node of ofType(this.tree, "Literal")) {
+      for (const name of this.names.get(String(node.value)) ?? []) {
+        if (!name.includes("()") && this.isMentioned(name, node, "indexed")) this.add(node, name);
+      }
+    }
+  }
+
+  private checkArguments(): void {
+    for (const node of ofType(this.tree, "NewExpression", "CallExpression")) {
+      const [first] = node.arguments;
+      const text = first?.type === "Literal" ? String(first.value) : "";
+      if (text === "brotli" && BROTLI.test(nameOf(node.callee))) this.add(node, `${nameOf(node.callee)}("brotli")`);
+      if (text.startsWith("tracing:") && /^(channel|subscribe)$/.test(nameOf(node.callee))) this.add(node, "tracing with diagnostics_channel");
+      if (!this.mentions.has("crypto") || !/^pipe(line)?$/.test(nameOf(node.callee))) continue;
+      for (const path of node.arguments.map((value) => this.variables.pathOf(value) ?? "")) {
+        if (NO_STREAMS.includes(path) && this.isMentioned(path, node)) this.add(node, `${path} as a stream`);
+      }
+    }
+  }
+
+  /** The project may give its options to a package. */
+  private checkZlibOptions(): void {
+    for (const node of ofType(this.tree, "Property", "AssignmentExpression")) {
+      const [target, value] = node.type === "Property" ? [node.key, node.value] : assignedBy(node);
+      const option = nameOf(target!);
+      if (!ZLIB_OPTIONS.includes(option)) continue;
+      // Every logger has an `info`. The bundler writes `true` as `!0`.
+      const isTrue = value?.type === "UnaryExpression" && value.operator === "!" && keyOf(value.argument, true) === "0";
+      if (option === "info" && !isTrue) continue;
+      if (this.packageAt(node) === "" || this.isMentioned("zlib", node)) this.add(node, `zlib's option ${option}`);
+    }
+  }
+
+  /** Whether the package of a node mentions the module of a name. */
+  private isMentioned(name: string, node: AnyNode, way?: Mention["way"]): boolean {
+    const own = this.packageAt(node);
+    const mentions = this.mentions.get(moduleOf(name)) ?? [];
+    return mentions.some((mention) => mention.package === own && (!way || mention.way === way));
+  }
+
+  /** Undefined in the SDK. */
+  private packageAt(node: AnyNode): string | undefined {
+    const owner = this.sources.ownerOf(node);
+    return owner === undefined || owner === PLATFORM_OWNER ? undefined : packageOf(owner);
+  }
+
+  private add(node: AnyNode, name: string): void {
+    if (this.packageAt(node) === undefined) return;
+    const owner = this.sources.ownerOf(node)!;
+    this.byOwner.set(owner, (this.byOwner.get(owner) ?? new Set<string>()).add(name));
+  }
+}
+
+function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
+  if (!lists.has(key)) lists.set(key, []);
+  lists.get(key)!.push(item);
 }
 
 /** `util.types` is also the module `util/types`, whose variable has `util_types` in its name. */
@@ -185,19 +187,17 @@ export function readingsOf(tree: AnyNode): Map<string, AnyNode[]>[] {
   return readings.of(tree, readingsIn);
 }
 
-/** Whether some code reads a property of this variable. */
-export function isDereferenced(tree: AnyNode, name: string): boolean {
-  const isRead = (node: AnyNode): boolean => node.type === "MemberExpression" && keyOf(node.object, false) === name;
-  return readingsOf(tree).some((piece) => piece.has(name) && [...piece.values()].flat().some(isRead));
+/** Whether the code only asks if there is such a global. */
+export function isOnlyTested(tree: AnyNode, name: string): boolean {
+  const isOfOther = (node: AnyNode): boolean => node.type === "MemberExpression" && !GLOBAL_OBJECTS.has(plain(node.object));
+  return readingsOf(tree).every((piece) => (piece.get(name) ?? []).every((node) => tested.has(node) || isOfOther(node)));
 }
 
 function readingsIn(nodes: readonly AnyNode[]): Map<string, AnyNode[]> {
   const found = new Map<string, AnyNode[]>();
   const labels = new Set<AnyNode>();
   const add = (name: string | undefined, node: AnyNode): void => {
-    if (name === undefined) return;
-    if (!found.has(name)) found.set(name, []);
-    found.get(name)!.push(node);
+    if (name !== undefined) append(found, name, node);
   };
   for (const node of nodes) {
     if (node.type === "Identifier" && !labels.delete(node)) add(node.name, node);
@@ -205,11 +205,23 @@ function readingsIn(nodes: readonly AnyNode[]): Map<string, AnyNode[]> {
     if (node.type === "ObjectPattern") {
       for (const part of node.properties) if (part.type === "Property") add(keyOf(part.key, part.computed), node);
     }
+    if (node.type === "CallExpression" || node.type === "NewExpression") for (const callee of ends(node.callee)) called.add(callee);
+    for (const operand of testedBy(node)) tested.add(operand);
     if (node.type !== "MemberExpression") continue;
     labels.add(node.property);
     const key = keyOf(node.property, node.computed);
     if (key !== "default") dereferenced.add(node.object.type === "CallExpression" ? node.object.callee : node.object);
+    if (key === undefined) indexed.add(node.object);
     add(key, node);
   }
   return found;
+}
+
+function testedBy(node: AnyNode): AnyNode[] {
+  if (node.type === "UnaryExpression") return [node.argument];
+  if (node.type === "BinaryExpression") return [node.left, node.right];
+  if (node.type === "LogicalExpression" && tested.has(node)) return [node.left, node.right];
+  if (node.type === "LogicalExpression" && node.operator === "&&") return [node.left];
+  if (node.type === "ChainExpression" && tested.has(node)) return [node.expression];
+  return node.type === "IfStatement" || node.type === "ConditionalExpression" ? [node.test] : [];
 }

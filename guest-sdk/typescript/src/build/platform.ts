@@ -7,7 +7,7 @@ import { runInNewContext } from "node:vm";
 import type { AnyNode } from "acorn";
 import type { Plugin } from "esbuild";
 import type { Provided } from "../platform/provided.js";
-import { isDereferenced } from "./absent.js";
+import { isOnlyTested } from "./absent.js";
 import type { References } from "./references.js";
 
 const PLATFORM = fileURLToPath(new URL("../platform", import.meta.url));
@@ -52,7 +52,7 @@ export function platform(all: readonly Provided[], chosen: ReadonlySet<Provided>
 /** What servers have beyond the language. The build's own Node.js may be older than some of them. */
 const OF_SERVERS = ["WebAssembly", "Atomics", "WebSocket", "EventSource", "BroadcastChannel", "Temporal", "require", "__dirname", "__filename"];
 
-const OF_CLOUDFLARE = ["HTMLRewriter", "WebSocketPair", "caches"];
+const OF_CLOUDFLARE = ["HTMLRewriter", "WebSocketPair", "caches", "FixedLengthStream", "IdentityTransformStream"];
 
 /** The engine has these without a part. */
 const OF_THE_ENGINE = ["console", "performance", "queueMicrotask", "atob", "btoa"];
@@ -71,9 +71,8 @@ export function missingGlobals(all: readonly Provided[], found: References): [na
 }
 
 export function warnings(all: readonly Provided[], found: References, tree: AnyNode): string[] {
-  const isUsed = (name: string): boolean => found.constructions.has(`${name}()`) || isDereferenced(tree, name);
   // Packages name these to find out whether they run at Cloudflare.
-  const isProbe = (name: string, owner: string): boolean => OF_CLOUDFLARE.includes(name) && owner.startsWith("the package ") && !isUsed(name);
+  const isProbe = (name: string, owner: string): boolean => OF_CLOUDFLARE.includes(name) && owner.startsWith("the package ") && isOnlyTested(tree, name);
   return missingGlobals(all, found)
     .filter(([name, owner]) => !isProbe(name, owner))
     .map(([name, owner]) => `${owner} refers to ${name}, which a function ${name === "WebAssembly" ? ONLY_WITH_FILES : "does not have: using it throws a ReferenceError"}`)

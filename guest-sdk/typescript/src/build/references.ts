@@ -4,7 +4,7 @@ import type { AnyNode, NewExpression } from "acorn";
 import { PLATFORM_OWNER, type Sources } from "./sources.js";
 import { PieceResults } from "./syntax.js";
 
-const GLOBAL_OBJECTS = new Set(["globalThis", "self", "window", "global"]);
+export const GLOBAL_OBJECTS = new Set(["globalThis", "self", "window", "global"]);
 
 export interface References {
   /** Each with the first owner whose code refers to it. */
@@ -100,6 +100,10 @@ function referencesIn(nodes: readonly AnyNode[], sources: Owners): PieceReferenc
     }
     if (node.type === "NewExpression") found.constructions.add(constructionOf(node));
     if (node.type === "CallExpression" && node.callee.type === "MemberExpression") callees.add(node.callee);
+    if (node.type === "VariableDeclarator" && node.init?.type === "Identifier" && GLOBAL_OBJECTS.has(node.init.name)) {
+      const owner = sources.ownerOf(node);
+      if (owner !== undefined) for (const key of readBy(node.id)[1]) addFirst(globals, key, owner);
+    }
     if (taken.delete(node)) continue;
     for (const pattern of declaredBy(node)) for (const name of namesIn(pattern)) declared.add(name);
     for (const label of labelsOf(node)) taken.add(label);

@@ -1,8 +1,8 @@
 // `node:events`
 
+import { callbacksOf } from "../web/listeners.js";
 import { captureRejectionSymbol, type Emitter, EventEmitter, errorMonitor, type Listener, type Name } from "./emitter.js";
 import { aborted, wrongType } from "./errors.js";
-import { missing } from "./missing.js";
 
 type Source = Emitter | EventTarget;
 
@@ -74,7 +74,7 @@ export function addAbortListener(signal: AbortSignal, listener: Listener): objec
 }
 
 export function getEventListeners(source: Source, name: Name): Listener[] {
-  return "on" in source ? source.listeners(name) : missing("events.getEventListeners of an EventTarget")();
+  return "on" in source ? source.listeners(name) : (callbacksOf(source, String(name)) as Listener[]);
 }
 
 /** The limit is only stored: no warning is printed beyond it. */

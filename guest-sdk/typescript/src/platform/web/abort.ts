@@ -1,4 +1,5 @@
-import { callbacksOf, defineHandler, dispatch, Event, EventTarget } from "./event.js";
+import { defineHandler, dispatch, Event, EventTarget } from "./event.js";
+import { callbacksOf } from "./listeners.js";
 import { coded, expose, INSPECT, INTERNAL, internal, sequence, wrongType } from "./idl.js";
 
 let abort: (signal: AbortSignal, reason: unknown) => void;

@@ -1,6 +1,7 @@
 // Events and their targets. There is no tree, so an event has one target.
 
 import { dictionary, expose, isObject, required, wrongType } from "./idl.js";
+import { type Callback, type Listener, LISTENERS, listenersOf } from "./listeners.js";
 import { reportError } from "./report.js";
 
 const PHASES = { NONE: 0, CAPTURING_PHASE: 1, AT_TARGET: 2, BUBBLING_PHASE: 3 };
@@ -141,26 +142,7 @@ for (const [name, value] of Object.entries(PHASES)) {
   for (const owner of [Event, Event.prototype]) Object.defineProperty(owner, name, { value, enumerable: true });
 }
 
-type Callback = ((event: Event) => unknown) | { handleEvent(event: Event): unknown };
 type Options = boolean | { capture?: boolean; once?: boolean; passive?: boolean; signal?: EventTarget & { aborted: boolean } };
-
-interface Listener {
-  readonly type: string;
-  readonly callback: Callback;
-  readonly capture: boolean;
-  readonly once: boolean;
-  readonly passive: boolean;
-  /** Stops waiting for its signal. */
-  release?: () => void;
-}
-
-const LISTENERS = new WeakMap<object, Set<Listener>>();
-
-function listenersOf(target: object): Set<Listener> {
-  const listeners = LISTENERS.get(target);
-  if (!listeners) throw new TypeError("Illegal invocation: `this` is no EventTarget");
-  return listeners;
-}
 
 function find(listeners: Set<Listener>, type: string, callback: unknown, capture: boolean): Listener | undefined {
   for (const listener of listeners) if (listener.callback === callback && listener.type === type && listener.capture === capture) return listener;
@@ -169,11 +151,6 @@ function find(listeners: Set<Listener>, type: string, callback: unknown, capture
 
 function remove(listeners: Set<Listener>, listener: Listener | undefined): void {
   if (listener && listeners.delete(listener)) listener.release?.();
-}
-
-/** For `getEventListeners` of `node:events`. */
-export function callbacksOf(target: object, type: string): unknown[] {
-  return [...listenersOf(target)].filter((listener) => listener.type === type).map(({ callback }) => callback);
 }
 
 export class EventTarget {

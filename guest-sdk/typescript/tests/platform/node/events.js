@@ -1,4 +1,4 @@
-import EventEmitter, { errorMonitor, on, once } from "events";
+import EventEmitter, { errorMonitor, getEventListeners, on, once } from "events";
 import { setInterval as every, setTimeout as sleep } from "node:timers/promises";
 import { inherits, promisify } from "node:util";
 import { attempt } from "./attempt.js";
@@ -60,6 +60,12 @@ export async function orderOfTicks() {
   Promise.resolve().then(() => seen.push("job")).then(() => seen.push("second job"));
   await new Promise((resolve) => process.nextTick(resolve));
   return seen;
+}
+
+export function listenersOfATarget() {
+  const { signal } = new AbortController();
+  signal.addEventListener("abort", attempt);
+  return [getEventListeners(signal, "abort").map((listener) => listener === attempt), getEventListeners(signal, "other")];
 }
 
 export const processObject = () => [global === globalThis, process.env.NOT_SET, typeof process.cwd(), typeof process.hrtime.bigint(), process.hrtime().length, typeof process.on];
