@@ -1,6 +1,9 @@
 //! Packs the static folder of a project into a section of its module.
 
 mod private;
+mod script_tokens;
+mod server_files;
+mod server_signs;
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};

@@ -304,6 +304,34 @@ async fn files_that_visitors_will_not_get_are_named() {
 }
 
 #[tokio::test]
+async fn a_server_in_an_unknown_layout_is_left_out_unless_a_page_names_it() {
+    let site = Site::new("");
+    let private = [
+        (
+            "edge/main.mjs",
+            "import '../lib/keys'; import '../lib/both.js'; export default { fetch() {} }",
+        ),
+        ("edge/main.mjs.map", ""),
+        ("edge/main.mjs.gz", ""),
+        ("lib/keys.js", ""),
+    ];
+    for (file, code) in private {
+        site.write(&format!("dist/{file}"), format!("{code} // hunter2"));
+    }
+    site.write("dist/lib/both.js", "// for both sides");
+    site.write("dist/docs/sample.js", "import 'node:fs' // for download");
+    site.write("dist/docs/a.html", "<script src=/lib/both.js></script><a href=sample.js>");
+    let said = stead(&["build", "--no-check", site.dir()]).await.ok().stderr;
+    for (file, _) in private {
+        assert!(said.contains(&format!("{file:?} is left out")), "{file}: {said}");
+    }
+    assert!(said.contains("sample.js\" looks like a server's code"), "{said}");
+    let module = fs::read(site.path(".stead/site.wasm")).expect("a module");
+    let has = |text: &str| memchr::memmem::find(&module, text.as_bytes()).is_some();
+    assert_eq!(["hunter2", "for both sides", "for download"].map(has), [false, true, true]);
+}
+
+#[tokio::test]
 async fn an_application_describes_itself_in_place_of_the_host() {
     let site = Site::new("");
     site.write("dist/openapi.json", "{}");

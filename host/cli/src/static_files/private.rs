@@ -10,6 +10,7 @@ use std::path::Path;
 use anyhow::Context as _;
 
 use super::FolderListing;
+use super::server_files::ServerFiles;
 use stead_registry::limits::STATIC_BYTES_MAX;
 use stead_registry::static_folder::ForeignFile;
 
@@ -40,6 +41,12 @@ impl PrivateFiles {
             if let Some(folder) = server_folder(root, path, place) {
                 self.reasons.insert(folder.to_owned(), ForeignFile::ServerCode.reason());
             }
+        }
+        let server = ServerFiles::find(listing, |path| self.judge(path, &patterns).is_some());
+        self.warnings.extend(server.warnings);
+        for path in server.private {
+            let reason = "it seems to belong to another host's server; if visitors need it, name it in a page of the folder";
+            self.reasons.insert(path, reason);
         }
         let mut places = HashMap::new();
         for (path, (place, _)) in listing.iter() {

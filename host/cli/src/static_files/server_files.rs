@@ -1,0 +1,114 @@
+//! Finds the files of a server in any layout: its entries, the files that they import, and their source maps.
+//!
+//! A text can mislead, and a site may offer a server's code for download. So a file stays if a public one names it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+
+use super::FolderListing;
+use super::server_signs::{is_script, is_server_code, relative_imports};
+use stead_registry::static_folder;
+
+/// An import may leave these out.
+const IMPLIED_ENDINGS: &[&str] = &["", ".js", ".ts", ".json", "/index.js", "/index.ts"];
+
+pub struct ServerFiles {
+    pub private: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+impl ServerFiles {
+    /// `is_private` tells the files that are left out for other reasons.
+    pub fn find(listing: &FolderListing, is_private: impl Fn(&str) -> bool) -> Self {
+        let texts = read_texts(listing);
+        let mut entries = Vec::new();
+        for (&path, text) in &texts {
+            if is_server_code(&ending(path), text) {
+                entries.push(path);
+            }
+        }
+        let mut suspects = with_imports(&entries, &texts);
+        suspects.retain(|path| !is_private(path));
+        let mut warnings = Vec::new();
+        let mut public: Vec<&str> = texts.keys().copied().collect();
+        public.retain(|path| !suspects.contains(path) && !is_private(path));
+        while let Some(page) = public.pop() {
+            let kind = ending(page);
+            if !is_script(&kind) && !matches!(kind.as_str(), "html" | "htm") {
+                continue;
+            }
+            suspects.retain(|&path| {
+                if !texts[page].contains(seen_from(page, path)) {
+                    return true;
+                }
+                if entries.contains(&path) {
+                    warnings.push(format!("the static folder's {path:?} looks like a server's code, but is published, because {page:?} names it; if it is private, list it in .assetsignore"));
+                }
+                public.push(path);
+                false
+            });
+        }
+        Self { private: suspects.into_iter().map(str::to_owned).collect(), warnings }
+    }
+}
+
+/// The packing reports a file that cannot be read.
+fn read_texts(listing: &FolderListing) -> BTreeMap<&str, String> {
+    let mut texts = BTreeMap::new();
+    for (path, (place, _)) in listing {
+        if static_folder::is_compressed(path) {
+            // Only the name counts, for a copy such as `server.js.gz`.
+            texts.insert(path.as_str(), String::new());
+        } else if let Ok(bytes) = fs::read(place) {
+            texts.insert(path.as_str(), encoding_rs::UTF_8.decode(&bytes).0.into_owned());
+        }
+    }
+    texts
+}
+
+fn with_imports<'a>(entries: &[&'a str], texts: &BTreeMap<&'a str, String>) -> BTreeSet<&'a str> {
+    let listed = |path: String| texts.get_key_value(path.as_str()).map(|(&path, _)| path);
+    let mut found = BTreeSet::new();
+    let mut waiting = entries.to_vec();
+    while let Some(path) = waiting.pop() {
+        if !found.insert(path) {
+            continue;
+        }
+        waiting
+            .extend(["map", "gz", "br"].iter().filter_map(|copy| listed(format!("{path}.{copy}"))));
+        if !is_script(&ending(path)) {
+            continue;
+        }
+        for import in relative_imports(&texts[path]) {
+            let target = resolve(path, import);
+            let file =
+                IMPLIED_ENDINGS.iter().find_map(|implied| listed(format!("{target}{implied}")));
+            // A server also imports the pages and pictures that it serves.
+            waiting.extend(file.filter(|file| is_script(&ending(file)) || ending(file) == "json"));
+        }
+    }
+    found
+}
+
+fn resolve(importer: &str, import: &str) -> String {
+    let mut names: Vec<&str> = importer.split('/').collect();
+    names.pop();
+    for name in import.split('/') {
+        if name == ".." {
+            names.pop();
+        } else if name != "." {
+            names.push(name);
+        }
+    }
+    names.join("/")
+}
+
+/// The end of `path` that every link from `page` has.
+fn seen_from<'a>(page: &str, path: &'a str) -> &'a str {
+    let mut folder_ends = path.rmatch_indices('/').map(|(at, _)| at + 1);
+    &path[folder_ends.find(|&end| page.starts_with(&path[..end])).unwrap_or(0)..]
+}
+
+fn ending(path: &str) -> String {
+    path.rsplit_once('.').map_or("", |(_, ending)| ending).to_ascii_lowercase()
+}
