@@ -7,16 +7,17 @@ import time
 import numpy
 import onnxruntime
 from huggingface_hub import hf_hub_download
-from tokenizers import Tokenizer
+from tokenizers import Tokenizer, Truncation
 
 MODEL = "Xenova/all-MiniLM-L6-v2"
 TOKENS_MAX = 256
 WARM_UP_RUNS = 2
 TIMED_RUNS = 5
 
-tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json"))
-tokenizer.no_padding()
-tokenizer.enable_truncation(TOKENS_MAX)
+definition = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json"))
+definition.padding = None
+definition.truncation = Truncation(TOKENS_MAX)
+tokenizer = definition.compile()
 options = onnxruntime.SessionOptions()
 options.intra_op_num_threads = 1
 session = onnxruntime.InferenceSession(hf_hub_download(MODEL, "onnx/model.onnx"), options)
