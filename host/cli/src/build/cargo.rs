@@ -47,6 +47,11 @@ const OPT_LEVEL: &str = "CARGO_PROFILE_RELEASE_OPT_LEVEL";
 /// Rust's own default is 1 MiB, which every hot entity would reserve.
 const STACK_BYTES: usize = 64 * 1024;
 
+/// The host checks the deadline in each round of a loop, which costs several times as much as one vector instruction. With
+/// this flag a round handles eight vectors, and a plain product of matrices takes a quarter of the time. Results stay the
+/// same, but the code grows, so only modules that compute get it.
+const LONGER_ROUNDS: &str = "-Cllvm-args=-force-vector-interleave=8";
+
 /// Builds the component and returns its path.
 pub async fn build(
     project: &Project,
@@ -154,6 +159,9 @@ async fn compile(dir: &Path, package: &Package, options: &BuildOptions) -> anyho
         cargo.args(["--features", &options.features.join(",")]);
     }
     cargo.args(["--", "-C", &format!("link-arg=-zstack-size={STACK_BYTES}")]);
+    if package.computes {
+        cargo.arg(LONGER_ROUNDS);
+    }
     cargo.envs(PROFILE);
     if std::env::var_os(OPT_LEVEL).is_none() {
         cargo.env(OPT_LEVEL, "3");
