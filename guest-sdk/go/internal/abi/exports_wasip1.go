@@ -21,7 +21,6 @@ func begin() {
 	enter()
 	leave()
 	core.Running = nil
-	random.isSeeded = false
 	goroutinesBefore = runtime.NumGoroutine()
 }
 
