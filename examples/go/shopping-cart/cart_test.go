@@ -10,6 +10,7 @@ import (
 	stored "example.com/shopping-cart/gen/com/example/shoppingcart/persistence"
 )
 
+// sample: test
 func TestQuantitiesAddUp(t *testing.T) {
 	cart := steadtest.NewEntity(t, Carts, "ada")
 	cart.Given(&stored.ItemAdded{Item: &stored.LineItem{ProductId: "tea", Quantity: 1}})
@@ -18,6 +19,8 @@ func TestQuantitiesAddUp(t *testing.T) {
 	cart.When("GetCart", &api.GetShoppingCart{UserId: "ada"}).
 		Replies(&api.Cart{Items: []*api.LineItem{{ProductId: "tea", Quantity: 3}}})
 }
+
+// sample: end
 
 func TestAnAbsentItemCannotBeRemoved(t *testing.T) {
 	cart := steadtest.NewEntity(t, Carts, "ada")

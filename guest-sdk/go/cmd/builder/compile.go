@@ -32,6 +32,9 @@ func compile(out string, imports []string) error {
 		return errors.New("the folder of go.mod has no package main; add one that declares or imports your functions")
 	}
 	warnOfMain(root.GoFiles)
+	if err := warnOfMistakes(); err != nil {
+		return err
+	}
 	imports = append(imports, "stead")
 	if slices.Contains(root.Deps, "net/http") {
 		// It sets http.DefaultTransport.
@@ -42,9 +45,8 @@ func compile(out string, imports []string) error {
 		return err
 	}
 	// Equal source gives an equal module, wherever it is built. A panic names its lines also without symbols.
-	// The SDK uses go:linkname to seed math/rand for each command.
 	_, err = goForWasm("build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false",
-		"-ldflags=-s -checklinkname=0", "-overlay", overlay, "-o", out, ".")
+		"-ldflags=-s", "-overlay", overlay, "-o", out, ".")
 	if err != nil {
 		return err
 	}
