@@ -37,6 +37,10 @@ func (c *Careless) handle(ctx *stead.Context, note *extras.Note) (*extras.Note, 
 		return &extras.Note{Text: fmt.Sprint(dice.Uint64())}, nil
 	case "now":
 		return &extras.Note{Text: fmt.Sprint(time.Now().Equal(ctx.Now()))}, nil
+	case "any key":
+		for key := range map[int]bool{1: true, 2: true, 3: true, 4: true} {
+			return &extras.Note{Text: fmt.Sprint(key)}, nil
+		}
 	case "log":
 		fmt.Println("no text: \xff")
 		slog.Info("counting", "id", note.Id)
@@ -50,6 +54,10 @@ func (c *Careless) counted(note *extras.Note) {
 	switch note.Text {
 	case "clock":
 		c.year = time.Now().Year()
+	case "small map":
+		for key := range map[int]bool{1: true, 2: true, 3: true} {
+			c.order = append(c.order, key)
+		}
 	case "map":
 		numbers := map[int]bool{}
 		for number := range 64 {
