@@ -79,18 +79,20 @@ impl Cache {
         }
     }
 
-    /// Compiled functions for the compiler. Empty if there are none. Blocks.
-    pub fn read_functions(&self) -> Vec<u8> {
-        self.read_checked(&self.functions_name()).unwrap_or_default()
+    /// Compiled functions for a module of this SDK. Empty if there are none. Blocks.
+    pub fn read_functions(&self, sdk: &str) -> Vec<u8> {
+        self.read_checked(&self.functions_name(sdk)).unwrap_or_default()
     }
 
     /// Replaces the compiled functions. If this fails, later modules take longer to compile. Blocks.
-    pub fn write_functions(&self, functions: &[u8]) {
-        self.write_named(&self.functions_name(), functions);
+    pub fn write_functions(&self, sdk: &str, functions: &[u8]) {
+        self.write_named(&self.functions_name(sdk), functions);
     }
 
-    fn functions_name(&self) -> String {
-        format!("functions-{:016x}.compiled", self.compatibility)
+    /// Languages share no functions, so none has to read those of another, or can displace them.
+    fn functions_name(&self, sdk: &str) -> String {
+        let language = sdk.split_once('/').map_or(sdk, |(name, _)| name);
+        format!("functions-{}", self.name(&Digest::of(language.as_bytes())))
     }
 
     fn name(&self, digest: &Digest) -> String {

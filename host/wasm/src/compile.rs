@@ -17,6 +17,7 @@ use crate::failure::ModuleError;
 use crate::function_cache::{FunctionCache, join_entry, split_entry};
 use crate::guarded::{GUARD_BYTES, MemoryBounds, RESERVED_BYTES};
 use crate::limits;
+use crate::sdk::sdk;
 use crate::validate::{self, ModuleInfo};
 use crate::variant::{Arithmetic, CodeVariant};
 
@@ -181,7 +182,7 @@ pub fn compile_main() -> ExitCode {
         let describe = |error: wasmtime::Error| format!("{error:#}");
         let mut configuration = configuration(variant);
         let is_large = module.len() >= limits::FUNCTION_CACHE_MODULE_BYTES_MIN;
-        let functions = is_large.then(|| Arc::new(FunctionCache::from_bytes(functions)));
+        let functions = is_large.then(|| Arc::new(FunctionCache::for_sdk(functions, &sdk(module))));
         if let Some(functions) = &functions {
             configuration.enable_incremental_compilation(functions.clone()).map_err(describe)?;
         }

@@ -264,7 +264,7 @@ impl Engine {
         }
         let functions = match module.len() < limits::FUNCTION_CACHE_MODULE_BYTES_MIN {
             true => Vec::new(),
-            false => self.cached_functions().await?,
+            false => self.cached_functions(code.sdk.clone()).await?,
         };
         let wasmtime = (&backend.wasmtime, backend.variant);
         let (turn, memory_bytes) = self.child_memory().await?;
@@ -277,7 +277,7 @@ impl Engine {
         blocking(move || {
             if let Some(cache) = &engine.inner.cache {
                 cache.write(&backend.variant.cache_key(code.digest), &compiled);
-                functions.inspect(|functions| cache.write_functions(functions));
+                functions.inspect(|functions| cache.write_functions(&code.sdk, functions));
             }
             let machine_code = backend.deserialize(code.digest, &compiled)?;
             engine
@@ -305,9 +305,9 @@ impl Engine {
         Ok((turn, limit.compiler_bytes(MemoryLimit::used_bytes())))
     }
 
-    async fn cached_functions(&self) -> Result<Vec<u8>, ModuleError> {
+    async fn cached_functions(&self, sdk: Arc<str>) -> Result<Vec<u8>, ModuleError> {
         let engine = self.clone();
-        let read = move || engine.inner.cache.as_ref().map(Cache::read_functions);
+        let read = move || engine.inner.cache.as_ref().map(|cache| cache.read_functions(&sdk));
         blocking(move || Ok(read().unwrap_or_default())).await
     }
 

@@ -3,6 +3,9 @@
 //! Modules in a scripting language have the same interpreter, but may have different compiled
 //! libraries beside it. Compiling the interpreter takes seconds to a minute, but finding its
 //! functions here takes a fraction of that. Cranelift knows a function by a hash of its content.
+//!
+//! In a compiled language, an edit moves addresses, and so changes many functions for good. Only the functions of the last
+//! such module are kept. Otherwise a few edits would fill the cache, and each compilation would read all of it.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -12,11 +15,13 @@ use parking_lot::Mutex;
 use wasmtime::CacheStore;
 
 use crate::limits;
+use crate::sdk::is_interpreted;
 
 #[derive(Debug, Default)]
 pub struct FunctionCache {
     known: HashMap<Vec<u8>, KnownFunction>,
     added: Mutex<HashMap<Vec<u8>, Vec<u8>>>,
+    forgets_unused: bool,
 }
 
 #[derive(Debug)]
@@ -40,7 +45,7 @@ impl CacheStore for FunctionCache {
 
 impl FunctionCache {
     /// Reads what [`to_bytes`](Self::to_bytes) wrote. Ignores what follows a damaged entry.
-    pub fn from_bytes(mut bytes: &[u8]) -> Self {
+    fn from_bytes(mut bytes: &[u8]) -> Self {
         let mut known = HashMap::new();
         while let Some((key, rest)) = split_entry(bytes)
             && let Some((compiled, rest)) = split_entry(rest)
@@ -49,10 +54,15 @@ impl FunctionCache {
             known.insert(key.to_owned(), compiled);
             bytes = rest;
         }
-        Self { known, added: Mutex::default() }
+        Self { known, ..Self::default() }
     }
 
-    /// None if nearly every function was known. The one that fills the memory is new in each module.
+    /// The same for a module of this SDK.
+    pub fn for_sdk(bytes: &[u8], sdk: &str) -> Self {
+        Self { forgets_unused: !is_interpreted(sdk), ..Self::from_bytes(bytes) }
+    }
+
+    /// None if nearly every function was known.
     pub fn to_bytes(&self) -> Option<Vec<u8>> {
         let added = self.added.lock();
         let known = |used: bool| {
@@ -65,8 +75,12 @@ impl FunctionCache {
         if new <= reused / limits::FUNCTION_CACHE_NEWS_PART {
             return None;
         }
+        let mut kept: Vec<_> = added.iter().chain(known(true)).collect();
+        if !self.forgets_unused {
+            kept.extend(known(false));
+        }
         let mut bytes = Vec::new();
-        for (key, compiled) in added.iter().chain(known(true)).chain(known(false)) {
+        for (key, compiled) in kept {
             if bytes.len() + key.len() + compiled.len() + 8 > limits::FUNCTION_CACHE_BYTES_MAX {
                 break;
             }
@@ -120,6 +134,19 @@ mod tests {
         assert!(get(&cache, b"interpreter").is_some());
         cache.insert(b"start", vec![0; 10]);
         assert_eq!(cache.to_bytes(), None);
+    }
+
+    #[test]
+    fn only_an_interpreter_keeps_functions_that_the_last_module_lacks() {
+        let first = FunctionCache::default();
+        first.insert(b"old", vec![0]);
+        for (sdk, is_kept) in [("stead-sdk-python/0.3.0", true), ("stead-sdk-go/0.3.0", false)] {
+            let second = FunctionCache::for_sdk(&first.to_bytes().expect("bytes"), sdk);
+            second.insert(b"new", vec![0]);
+            let third = FunctionCache::from_bytes(&second.to_bytes().expect("bytes"));
+            assert!(get(&third, b"new").is_some());
+            assert_eq!(get(&third, b"old").is_some(), is_kept, "{sdk}");
+        }
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub struct ModuleCode {
     /// Of exactly these bytes, so a cache cannot give the code of other ones.
     pub digest: Digest,
     pub memory: Option<Arc<InitialMemory>>,
+    /// Empty if the module does not name it.
+    pub sdk: Arc<str>,
     pub declared: Option<ModuleProperties>,
     /// The declared ones, or else those of its SDK.
     pub properties: ModuleProperties,
@@ -40,8 +42,9 @@ pub struct ModuleCode {
 impl ModuleCode {
     /// An image becomes a file in `dir`. Blocks.
     pub fn of(digest: Digest, module: Bytes, dir: &Path) -> Result<Self, ModuleError> {
+        let sdk: Arc<str> = sdk::sdk(&module).into();
         let declared = ModuleProperties::declared(&module)?;
-        let properties = declared.unwrap_or_else(|| ModuleProperties::of_sdk(&sdk::sdk(&module)));
+        let properties = declared.unwrap_or_else(|| ModuleProperties::of_sdk(&sdk));
         let is_interpreter = split::note(&module, sdk::SECTION).is_some_and(sdk::is_interpreted);
         let mut unused = None;
         let parts = if is_interpreter {
@@ -55,6 +58,7 @@ impl ModuleCode {
                 bytes: module.clone(),
                 digest,
                 memory: None,
+                sdk,
                 declared,
                 properties,
                 unused: None,
@@ -69,6 +73,7 @@ impl ModuleCode {
             digest: Digest::of(&code),
             bytes: code.into(),
             memory,
+            sdk,
             declared,
             properties,
             unused,
