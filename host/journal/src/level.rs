@@ -23,7 +23,7 @@ gates! {
     REMOVED_TARGETS = 16,
     PERIOD_RECEIPTS = 17,
     CONNECTIONS_AND_UPLOADS = 18,
-    COMPUTING_MODULES = 19,
+    MODULE_PROPERTIES = 19,
 }
 
 /// A released version of the host, and the level with which its nodes register.

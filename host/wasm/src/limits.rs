@@ -58,7 +58,8 @@ pub const IDLE_POOL_BYTES_MAX: usize = 512 * MIB;
 /// The log says it once when a pool has dropped so many instances for their size.
 pub const OUTGROWN_INSTANCES_TOLD_AT: usize = 3;
 pub const GUEST_TABLES_MAX: usize = 8;
-pub const GUEST_TABLE_ELEMENTS_MAX: usize = 20_000;
+/// Go puts each function into its table: with `net/http`, that has 14,000 elements.
+pub const GUEST_TABLE_ELEMENTS_MAX: usize = 50_000;
 pub const GUEST_MEMORIES_MAX: usize = 8;
 pub const GUEST_CORE_INSTANCES_MAX: usize = 64;
 pub const GUEST_RESOURCES_MAX: usize = 1_000;

@@ -160,7 +160,11 @@ async fn outdated_nodes(
 /// The level that nodes need for a module, and the reason.
 fn newest_feature(loaded: &LoadedModule) -> Option<(NodeLevel, &'static str)> {
     if loaded.module.component.computes() {
-        return Some((NodeLevel::COMPUTING_MODULES, "declares `compute`"));
+        return Some((NodeLevel::MODULE_PROPERTIES, "declares `compute`"));
+    }
+    // Earlier nodes would take minutes to compile it, and give its start predictable random numbers.
+    if stead_wasm::twins::is_go(&loaded.module.sdk) {
+        return Some((NodeLevel::MODULE_PROPERTIES, "was built with the Go SDK"));
     }
     let reason = "or its SDK has connections or streamed requests";
     needs_connections_or_uploads(loaded).then_some((NodeLevel::CONNECTIONS_AND_UPLOADS, reason))

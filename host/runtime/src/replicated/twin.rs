@@ -23,7 +23,7 @@ pub(super) fn agreed(command: &Command, live: Edited, twin: Option<Edited>) -> E
         (live, Some(Ok(twin))) if !twins::look_alike(&live, &twin) => Err(Failure::Diverged {
             reason: format!(
                 "{} has another outcome in a fresh instance, so it reads a global or a field that is \
-                 not replicated; keep state only in replicated fields, and take random numbers from the context",
+                 not replicated; keep state only in replicated fields, and in Go do not depend on the order of a map",
                 command.method
             ),
         }),

@@ -1,7 +1,6 @@
 //! The checks for Go, whose runtime ranges over a map in a random order.
 //!
-//! That order, and the numbers of `math/rand`, do not follow from a command. A handler may depend on them, because its
-//! events are stored. `apply` must not.
+//! That order does not follow from a command. A handler may depend on it, because its events are stored. `apply` must not.
 
 use super::{HandledByLive, Twin, picture};
 use crate::entity::difference::{self, StateDifference};
@@ -23,7 +22,7 @@ impl Twin<'_> {
         let StateDifference { field, one, other } = found?;
         let reason = format!(
             "{field} is {one} after one replay, but {other} after another; apply must depend on neither the order of \
-             a map, random numbers nor a global, so range over slices.Sorted(maps.Keys(..))"
+             a map nor a global, so range over slices.Sorted(maps.Keys(..))"
         );
         Some(Failure::Diverged { reason })
     }

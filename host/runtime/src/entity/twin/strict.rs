@@ -124,11 +124,9 @@ impl Twin<'_> {
             })
         };
         if differs(loaded()?, command)? {
-            let hint =
-                if self.is_go() { "; a handler takes random numbers from ctx.Rand" } else { "" };
             return found(&format!(
                 "after the entity is loaded again, so it reads a global or another variable that is \
-                 not stored; {}{hint}",
+                 not stored; {}",
                 self.rule()
             ));
         }
