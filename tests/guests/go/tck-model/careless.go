@@ -60,7 +60,7 @@ func (c *Careless) counted(note *extras.Note) {
 		}
 	case "map":
 		numbers := map[int]bool{}
-		for number := range 64 {
+		for number := range 2 {
 			numbers[number] = true
 		}
 		for number := range numbers {
