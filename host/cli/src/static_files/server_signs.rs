@@ -59,7 +59,7 @@ fn begins_with_sign(tokens: &[ScriptToken<'_>]) -> bool {
     let has_module_at =
         |at: usize| tokens.get(at).and_then(ScriptToken::string).is_some_and(is_server_module);
     let is_handler = |name: &str| name.starts_with("onRequest") || HANDLER_NAMES.contains(&name);
-    match texts(tokens) {
+    match texts::<5>(tokens) {
         ["import" | "from", ..] => has_module_at(1),
         ["const" | "let" | "var", _, "=", "require", "("] => has_module_at(5),
         ["}", "=", "require", "(", _] => has_module_at(4),
