@@ -20,9 +20,12 @@ whenCarried((carrier) => {
  * The polyfill assigns each callback to a field of the controller, where a setter can bind it.
  */
 function keepContext(carrier: Carrier, controller: { prototype: object }, callbacks: readonly string[]): void {
+  // The standard fixes the properties of the prototype itself.
+  const setters = {};
+  Object.setPrototypeOf(controller.prototype, setters);
   for (const name of callbacks) {
     const field = `_${name}Algorithm`;
-    Object.defineProperty(controller.prototype, field, {
+    Object.defineProperty(setters, field, {
       set(this: object, callback: (() => unknown) | undefined) {
         const value = callback && carrier.hasContext() ? carrier.bind(callback) : callback;
         Object.defineProperty(this, field, { value, writable: true, enumerable: true, configurable: true });
