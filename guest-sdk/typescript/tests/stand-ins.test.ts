@@ -55,6 +55,8 @@ const USES: [missing: string, code: string][] = [
 ];
 
 const INNOCENT = [
+  "export default (lock = { release() {} }) => lock.release()",
+  "export default () => globalThis.FixedLengthStream && globalThis.FixedLengthStream.name !== undefined",
   'import os from "os"; export default (url) => url.hostname + os.EOL',
   'import { gzipSync } from "zlib"; export default () => ({ info: gzipSync("a", { level: 1 }) })',
   'export default (mac) => mac.on(typeof WebSocketPair, { dictionary: "en" })',

@@ -1,7 +1,8 @@
 // Finds code that refers to a missing part of a module that otherwise works, such as Brotli in `node:zlib`.
 //
 // A module is followed through variables. If code passes it on in another way, as `import()` does, every property of that
-// package counts that has the name of a missing part. In other packages, a call of such a property counts.
+// package counts that has the name of a missing part. In other packages, a call of such a property counts,
+// unless some code defines one of that name.
 
 import type { AnyNode } from "acorn";
 import { ModuleVariables, plain } from "./module-variables.js";
@@ -52,6 +53,7 @@ class AbsenceSearch {
   /** By module. */
   private readonly mentions = new Map<string, Mention[]>();
   private readonly byOwner = new Map<string, Set<string>>();
+  private definedKeys: Set<string> | undefined;
 
   constructor(private readonly tree: AnyNode, private readonly sources: Sources) {
     this.variables = new ModuleVariables(tree, sources);
@@ -96,12 +98,12 @@ class AbsenceSearch {
       const isExact = spellings.includes(spelled(name));
       if (name.includes("()")) {
         if (isExact && this.isMentioned(name, node)) this.add(node, name);
-      } else if (isExact || this.isMentioned(name, node, "passed")) {
+      } else if (isExact || (this.isMentioned(name, node, "passed") && !isOfGlobalClass(node))) {
         this.add(node, name);
       } else if (object === undefined) {
         const isPassed = this.mentions.get(moduleOf(name))?.some(({ way }) => way === "passed");
         const isPossible = isPassed || ONLY_OF_PROCESS.includes(name);
-        if (isPossible && this.mayCallModule(node, key)) this.add(node, `${name} (if it is given that module)`);
+        if (isPossible && this.mayCallModule(node, key) && !this.isDefined(key)) this.add(node, `${name} (if it is given that module)`);
       }
     }
   }
@@ -109,13 +111,26 @@ class AbsenceSearch {
   /** True for `system.hostname()`, but not for `url.hostname` or `Array.isArray(..)`. */
   private mayCallModule(node: AnyNode, key: string): boolean {
     if (node.type === "MemberExpression") {
-      return called.has(node) && node.object.type !== "ThisExpression" && !/^([A-Z]|console$)/.test(plain(node.object));
+      return called.has(node) && node.object.type !== "ThisExpression" && !isOfGlobalClass(node);
     }
     if (node.type !== "ObjectPattern") return false;
     const part = node.properties.find((part) => part.type === "Property" && keyOf(part.key, part.computed) === key);
     const variable = part?.type === "Property" ? (keyOf(part.value, false) ?? "") : "";
     const isCall = (use: AnyNode): boolean => use.type === "Identifier" && called.has(use) && this.sources.fileOf(use) === this.sources.fileOf(node);
     return readingsOf(this.tree).some((piece) => piece.get(variable)?.some(isCall));
+  }
+
+  /** Whether any other object of the bundle has such a property. */
+  private isDefined(key: string): boolean {
+    if (!this.definedKeys) {
+      const literals = ofType(this.tree, "ObjectExpression").flatMap(({ properties }) => properties);
+      const members = [...literals, ...ofType(this.tree, "MethodDefinition", "PropertyDefinition")];
+      const keys = members.flatMap((member): AnyNode[] => ("key" in member ? [member.key] : []));
+      const assigned = ofType(this.tree, "AssignmentExpression").map(({ left }) => left).filter(({ type }) => type === "MemberExpression");
+      const defined = [...keys, ...assigned].filter((node) => this.names.has(nameOf(node)) && this.sources.ownerOf(node) !== undefined);
+      this.definedKeys = new Set([...Object.keys(console), ...defined.map(nameOf)]);
+    }
+    return this.definedKeys.has(key);
   }
 
   /** With `zlib[method]`, each string of the package may be the name. */
@@ -174,6 +189,11 @@ class AbsenceSearch {
   }
 }
 
+/** Such as `Buffer.isBuffer`, which is not the one of `node:util`. */
+function isOfGlobalClass(node: AnyNode): boolean {
+  return node.type === "MemberExpression" && /^(Array|Buffer|Error|Math)$/.test(plain(node.object));
+}
+
 function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
   if (!lists.has(key)) lists.set(key, []);
   lists.get(key)!.push(item);
@@ -206,13 +226,14 @@ function readingsIn(nodes: readonly AnyNode[]): Map<string, AnyNode[]> {
       for (const part of node.properties) if (part.type === "Property") add(keyOf(part.key, part.computed), node);
     }
     if (node.type === "CallExpression" || node.type === "NewExpression") for (const callee of ends(node.callee)) called.add(callee);
+    if (node.type === "AssignmentExpression" && node.left.type === "MemberExpression") labels.add(node.left);
     for (const operand of testedBy(node)) tested.add(operand);
     if (node.type !== "MemberExpression") continue;
     labels.add(node.property);
     const key = keyOf(node.property, node.computed);
     if (key !== "default") dereferenced.add(node.object.type === "CallExpression" ? node.object.callee : node.object);
     if (key === undefined) indexed.add(node.object);
-    add(key, node);
+    if (!labels.delete(node)) add(key, node);
   }
   return found;
 }
@@ -222,6 +243,7 @@ function testedBy(node: AnyNode): AnyNode[] {
   if (node.type === "BinaryExpression") return [node.left, node.right];
   if (node.type === "LogicalExpression" && tested.has(node)) return [node.left, node.right];
   if (node.type === "LogicalExpression" && node.operator === "&&") return [node.left];
+  if (node.type === "MemberExpression" && node.object.type === "MemberExpression" && tested.has(node)) return [node.object];
   if (node.type === "ChainExpression" && tested.has(node)) return [node.expression];
   return node.type === "IfStatement" || node.type === "ConditionalExpression" ? [node.test] : [];
 }
