@@ -285,7 +285,7 @@ fn initial_data<'a>(module: &[Section<'a>]) -> Option<InitialData<'a>> {
     if reader.count() as usize > limits::CORE_ITEMS_MAX {
         return None;
     }
-    let (mut segments, mut end) = (Vec::new(), 0);
+    let mut segments = Vec::new();
     for segment in reader {
         let segment = segment.ok()?;
         let DataKind::Active { memory_index: 0, offset_expr } = segment.kind else { return None };
@@ -294,9 +294,16 @@ fn initial_data<'a>(module: &[Section<'a>]) -> Option<InitialData<'a>> {
         else {
             return None;
         };
-        let address = usize::try_from(value).ok().filter(|address| *address >= end)?;
-        end = address + segment.data.len();
-        segments.push((address, segment.data));
+        segments.push((usize::try_from(value).ok()?, segment.data));
+    }
+    // Go's linker does not write them by address. Without overlaps, the order means nothing.
+    segments.sort_by_key(|(address, _)| *address);
+    let mut end = 0;
+    for (address, bytes) in &segments {
+        if *address < end {
+            return None;
+        }
+        end = address + bytes.len();
     }
     (end <= memory_bytes).then_some(InitialData {
         memory_bytes,

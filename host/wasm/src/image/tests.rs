@@ -97,6 +97,7 @@ fn data_stays_in_the_module_unless_an_image_would_be_the_same() {
     assert!(!is_split(module(data(3 * MIB))), "it ends beyond the memory");
     assert!(!is_split(module(data(START) + r#"(data (i32.const 2000000) "over")"#)));
     assert!(!is_split(module(data(START) + r#"(data "passive")"#)));
+    assert!(is_split(module(data(START) + r#"(data (i32.const 0) "before")"#)));
     assert!(!is_split(format!("(core module (memory 4000) {})", data(200 * MIB))), "mostly gaps");
 }
 
