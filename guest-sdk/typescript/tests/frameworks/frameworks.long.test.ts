@@ -40,7 +40,7 @@ function projectOf(recipe: string): string {
     name: "site",
     type: "module",
     dependencies: { ...dependencies, "@stead/sdk": "*" },
-    stead: { entry },
+    stead: { entry, conditions: ["?workerd"] },
   };
   writeFileSync(join(dir, "package.json"), JSON.stringify(manifest));
   mkdirSync(join(dir, "node_modules/@stead"), { recursive: true });
