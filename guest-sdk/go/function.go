@@ -25,7 +25,10 @@ import (
 const defaultShare = "64"
 
 // Function is a declared function. Only package steadtest takes one.
-type Function struct{ declared }
+type Function struct {
+	//lint:ignore U1000 core.Declaration calls its promoted method.
+	declared
+}
 
 // The alias hides the field, and lets the SDK's other packages reach it through package core.
 type declared = core.Declared

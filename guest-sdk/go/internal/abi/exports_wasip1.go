@@ -16,6 +16,9 @@ var (
 	goroutinesBefore int
 )
 
+// staticcheck does not know that the host calls these.
+var _ = []any{realloc, describe, construct, destruct, restore, apply, snapshot, handle, replicate, act, update}
+
 // begin starts a call whose arguments have been read.
 func begin() {
 	enter()
