@@ -19,7 +19,7 @@ use crate::guarded::{GUARD_BYTES, MemoryBounds, RESERVED_BYTES};
 use crate::limits;
 use crate::sdk::sdk;
 use crate::validate::{self, ModuleInfo};
-use crate::variant::{Arithmetic, CodeVariant};
+use crate::variant::{ArithmeticMode, CodeVariant};
 
 const VALIDATION: ChildTask = ChildTask {
     command: "internal-validate",
@@ -56,13 +56,13 @@ pub(crate) fn configuration(variant: CodeVariant) -> Config {
     config.cranelift_opt_level(OptLevel::Speed);
     // Processors differ in the bits of a NaN, but a replay must compute the same state on each of
     // them.
-    config.cranelift_nan_canonicalization(arithmetic == Arithmetic::Reproducible);
+    config.cranelift_nan_canonicalization(arithmetic == ArithmeticMode::Reproducible);
     config.concurrency_support(false);
     config.debug_info(false);
     config.native_unwind_info(false);
     config.wasm_backtrace_details(WasmBacktraceDetails::Disable);
     config.wasm_backtrace_max_frames(NonZeroUsize::new(limits::GUEST_BACKTRACE_FRAMES_MAX));
-    config.wasm_relaxed_simd(arithmetic == Arithmetic::Native);
+    config.wasm_relaxed_simd(arithmetic == ArithmeticMode::Native);
     // A call between two parts of a component is compiled to a module that sees the memories of both.
     // `validate` still refuses modules of users that have several.
     config.wasm_multi_memory(true);

@@ -28,7 +28,7 @@ use crate::pool_budget::PoolBudget;
 use crate::properties::ModuleProperties;
 use crate::sdk;
 use crate::validate::{self, ModuleInfo};
-use crate::variant::{Arithmetic, CodeVariant};
+use crate::variant::{ArithmeticMode, CodeVariant};
 use stead_common::Digest;
 use stead_common::config::MemoryLimit;
 use stead_common::telemetry::Metrics;
@@ -115,7 +115,7 @@ struct EnginePair {
 
 impl EnginePair {
     fn new(
-        arithmetic: Arithmetic,
+        arithmetic: ArithmeticMode,
         arena: &Arc<Arena>,
         regions: Option<&Arc<GuardRegions>>,
     ) -> anyhow::Result<Self> {
@@ -155,8 +155,8 @@ impl Engine {
             limits::GUEST_MAPPINGS_MAX,
         )?;
         let regions = GuardRegions::new(arena.clone());
-        let reproducible = EnginePair::new(Arithmetic::Reproducible, &arena, regions.as_ref())?;
-        let native = EnginePair::new(Arithmetic::Native, &arena, regions.as_ref())?;
+        let reproducible = EnginePair::new(ArithmeticMode::Reproducible, &arena, regions.as_ref())?;
+        let native = EnginePair::new(ArithmeticMode::Native, &arena, regions.as_ref())?;
         let plain = &reproducible.checked.wasmtime;
         let cache = config.cache_dir.map(|dir| Cache::open(&dir, plain)).transpose()?;
         let long_calls = Arc::new(LongCalls::new());

@@ -5,7 +5,7 @@ use stead_common::Digest;
 
 /// Whether compiled code gives the same results on every processor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Arithmetic {
+pub enum ArithmeticMode {
     /// NaNs are canonical, and there are no relaxed vector instructions. A replay needs that.
     Reproducible,
     /// Floats take less than half the time.
@@ -16,13 +16,13 @@ pub enum Arithmetic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CodeVariant {
     pub bounds: MemoryBounds,
-    pub arithmetic: Arithmetic,
+    pub arithmetic: ArithmeticMode,
 }
 
 impl CodeVariant {
     /// The variant for a module without properties.
     pub const PLAIN: Self =
-        Self { bounds: MemoryBounds::Checked, arithmetic: Arithmetic::Reproducible };
+        Self { bounds: MemoryBounds::Checked, arithmetic: ArithmeticMode::Reproducible };
 
     const GUARDED_BIT: u8 = 1;
     const NATIVE_BIT: u8 = 2;
@@ -33,7 +33,7 @@ impl CodeVariant {
         if self.bounds == MemoryBounds::Guarded {
             byte |= Self::GUARDED_BIT;
         }
-        if self.arithmetic == Arithmetic::Native {
+        if self.arithmetic == ArithmeticMode::Native {
             byte |= Self::NATIVE_BIT;
         }
         byte
@@ -45,7 +45,7 @@ impl CodeVariant {
             variant.bounds = MemoryBounds::Guarded;
         }
         if byte & Self::NATIVE_BIT != 0 {
-            variant.arithmetic = Arithmetic::Native;
+            variant.arithmetic = ArithmeticMode::Native;
         }
         variant
     }
@@ -56,7 +56,7 @@ impl CodeVariant {
         if self.bounds == MemoryBounds::Guarded {
             key = Digest::of(format!("{key} with guard regions").as_bytes());
         }
-        if self.arithmetic == Arithmetic::Native {
+        if self.arithmetic == ArithmeticMode::Native {
             key = Digest::of(format!("{key} with native arithmetic").as_bytes());
         }
         key
@@ -73,7 +73,7 @@ mod tests {
     fn each_variant_reaches_the_compiler_and_has_its_own_cache_key() {
         let mut keys = HashSet::new();
         for bounds in [MemoryBounds::Checked, MemoryBounds::Guarded] {
-            for arithmetic in [Arithmetic::Reproducible, Arithmetic::Native] {
+            for arithmetic in [ArithmeticMode::Reproducible, ArithmeticMode::Native] {
                 let variant = CodeVariant { bounds, arithmetic };
                 assert_eq!(CodeVariant::from_byte(variant.to_byte()), variant);
                 assert!(keys.insert(variant.cache_key(Digest::of(b"code"))));
