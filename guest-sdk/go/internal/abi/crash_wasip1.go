@@ -85,7 +85,7 @@ func functionName(line string) string {
 }
 
 func isPlumbing(function string) bool {
-	for _, prefix := range []string{"stead.", "stead/", "runtime.", "internal/", "os."} {
+	for _, prefix := range []string{"stead.", "stead/", "stead:", "runtime.", "internal/", "os."} {
 		if strings.HasPrefix(function, prefix) {
 			return true
 		}
