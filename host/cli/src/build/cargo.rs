@@ -7,6 +7,7 @@
 //! A module without actions imports only the host's interface for output.
 
 mod vector_flags;
+mod vector_floats;
 
 use std::ffi::OsStr;
 use std::fs;
@@ -62,7 +63,7 @@ pub async fn build(
     require_target(&project.dir, package.target).await?;
 
     progress(&format!("compiling {} for {}", package.name, package.target));
-    let module = compile(&project.dir, &package, options).await?;
+    let module = compile(&project.dir, &package, options, progress).await?;
     progress("encoding the component");
     let bytes =
         fs::read(&module).with_context(|| format!("{} cannot be read", module.display()))?;
@@ -147,13 +148,48 @@ fn text(value: &Value, field: &str) -> anyhow::Result<String> {
 }
 
 /// Returns the file of the core module, or for WASI of the component.
-async fn compile(dir: &Path, package: &Package, options: &BuildOptions) -> anyhow::Result<PathBuf> {
+async fn compile(
+    dir: &Path,
+    package: &Package,
+    options: &BuildOptions,
+    progress: &dyn Fn(&str),
+) -> anyhow::Result<PathBuf> {
+    let settings = CargoSettings::read(dir);
+    let mut artifacts = run_cargo(dir, package, options, Some(&settings)).await?;
+    if !package.computes
+        && !settings.has_chosen(package.target)
+        && let Some(name) = vector_floats::find_crate(&artifacts, package.target)
+    {
+        progress(&format!(
+            "compiling again without vector instructions, because with them the crate {name} may round floats \
+             differently, and so change replays; to compile once, add -Ctarget-feature=-simd128 or \
+             -Ctarget-feature=+simd128 to your rustflags"
+        ));
+        artifacts = run_cargo(dir, package, options, None).await?;
+    }
+    artifacts
+        .iter()
+        .filter(|artifact| is_path(artifact, &package.manifest))
+        .filter_map(wasm_file)
+        .next_back()
+        .with_context(|| format!("cargo compiled {}, but to no .wasm file", package.name))
+}
+
+/// Returns cargo's messages about the compiled crates. Without `vectors`, only the user's own flags apply.
+async fn run_cargo(
+    dir: &Path,
+    package: &Package,
+    options: &BuildOptions,
+    vectors: Option<&CargoSettings>,
+) -> anyhow::Result<Vec<Value>> {
     let mut cargo = tool(dir, "cargo");
     // `cargo rustc` passes the last arguments to this package only, so dependencies are not compiled again. A
     // cdylib without other crate types can be optimised as a whole.
     cargo.args(["rustc", "--lib", "--crate-type", "cdylib", "--release"]);
     cargo.args(["--target", package.target]);
-    CargoSettings::read(dir).add_vector_flags(&mut cargo, package.target, package.computes);
+    if let Some(settings) = vectors {
+        settings.add_vector_flags(&mut cargo, package.target, package.computes);
+    }
     cargo.arg("--message-format=json-render-diagnostics");
     if !options.features.is_empty() {
         cargo.args(["--features", &options.features.join(",")]);
@@ -172,15 +208,9 @@ async fn compile(dir: &Path, package: &Package, options: &BuildOptions) -> anyho
         }
         ToolMessages::Kept => format!("{} could not be compiled", package.name),
     };
-    let artifacts = tools::run(&mut cargo, options.messages, failed).await?;
-    artifacts
-        .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-        .filter(|message| message["reason"] == "compiler-artifact")
-        .filter(|message| is_path(message, &package.manifest))
-        .filter_map(|message| wasm_file(&message))
-        .next_back()
-        .with_context(|| format!("cargo compiled {}, but to no .wasm file", package.name))
+    let printed = tools::run(&mut cargo, options.messages, failed).await?;
+    let messages = printed.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    Ok(messages.filter(|message| message["reason"] == "compiler-artifact").collect())
 }
 
 fn wasm_file(artifact: &Value) -> Option<PathBuf> {
@@ -249,6 +279,30 @@ mod tests {
         fs::create_dir(dir.path().join("src")).unwrap();
         fs::write(dir.path().join("src/main.rs"), "fn main() {}").unwrap();
         assert!(built(dir.path()).await.contains("the package cart has no library"));
+    }
+
+    #[tokio::test]
+    async fn a_crate_with_its_own_vector_floats_gets_vectors_only_by_choice() {
+        let source = r#"#![no_std]
+            #[panic_handler] fn stop(_: &core::panic::PanicInfo) -> ! { loop {} }
+            #[cfg(target_feature = "simd128")] pub use core::arch::wasm32::f32x4_add;
+            #[cfg(target_feature = "simd128")] #[unsafe(no_mangle)] pub fn with_vectors() {}"#;
+        let manifest = "[package]\nname = 'sums'\nedition = '2024'\n[workspace]";
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path().canonicalize().unwrap();
+        fs::create_dir(dir.join("src")).unwrap();
+        fs::create_dir(dir.join(".cargo")).unwrap();
+        fs::write(dir.join("Cargo.toml"), manifest).unwrap();
+        fs::write(dir.join("src/lib.rs"), source).unwrap();
+        let package = Package::read(&dir).await.unwrap();
+        let options = BuildOptions { messages: ToolMessages::Kept, ..BuildOptions::default() };
+        let chosen = "build.rustflags = ['-Ctarget-feature=+simd128']";
+        for (settings, has_vectors) in [("", false), (chosen, true)] {
+            fs::write(dir.join(".cargo/config.toml"), settings).unwrap();
+            let file = compile(&dir, &package, &options, &|_| ()).await.unwrap();
+            let module = fs::read(file).unwrap();
+            assert_eq!(String::from_utf8_lossy(&module).contains("with_vectors"), has_vectors);
+        }
     }
 
     #[tokio::test]

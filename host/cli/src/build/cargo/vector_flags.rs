@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 use toml::{Table, Value};
 
+const FEATURE: &str = "simd128";
 const PLAIN: &str = "-Ctarget-feature=+simd128";
 const RELAXED: &str = "-Ctarget-feature=+simd128,+relaxed-simd";
 /// With this in their flags, users do without vector instructions.
@@ -50,10 +51,7 @@ impl CargoSettings {
             }
         }
         let tables = self.target_flags();
-        let of_build = self.files.iter().filter_map(|file| flags_of(file.get("build")?));
-        let of_target = tables.iter().filter(|(key, _)| *key == target || key.starts_with("cfg("));
-        let mut configured = of_build.chain(of_target.map(|(_, flags)| flags.clone()));
-        if configured.any(|flags| flags.contains(TURNED_OFF)) {
+        if self.is_in_files(target, TURNED_OFF) {
             return;
         }
         // Cargo adds these two variables to the flags of its files.
@@ -70,6 +68,20 @@ impl CargoSettings {
                 cargo.arg("--config").arg(format!("target.{key}.rustflags=['{flag}']"));
             }
         }
+    }
+
+    /// Whether the user's own flags turn vector instructions on or off.
+    pub fn has_chosen(&self, target: &str) -> bool {
+        let mut variables = self.variables.iter();
+        variables.any(|(name, flags)| name.ends_with("RUSTFLAGS") && flags.contains(FEATURE))
+            || self.is_in_files(target, FEATURE)
+    }
+
+    fn is_in_files(&self, target: &str, text: &str) -> bool {
+        let tables = self.target_flags().into_iter();
+        let of_build = self.files.iter().filter_map(|file| flags_of(file.get("build")?));
+        let of_target = tables.filter(|(key, _)| *key == target || key.starts_with("cfg("));
+        of_build.chain(of_target.map(|(_, flags)| flags)).any(|flags| flags.contains(text))
     }
 
     /// The flags of each table `[target.KEY]` that has some.
