@@ -104,7 +104,7 @@ func (c Connections[Out]) Attach(id string, attachment proto.Message) {
 // the message and returns false.
 func (c Connections[Out]) Attachment(id string, into proto.Message) bool {
 	connection, isOpen := c.find(id)
-	if err := proto.Unmarshal(connection.Attachment, into); err != nil {
+	if err := core.Unmarshal(connection.Attachment, into); err != nil {
 		panic(fmt.Sprintf("the attachment is not a valid %s: %v", core.NameOf(into), err))
 	}
 	return isOpen

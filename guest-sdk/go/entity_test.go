@@ -36,6 +36,19 @@ func TestAReplySeesOlderAndNewEvents(t *testing.T) {
 	steadtest.NewEntity(t, sums, "id").Given(text(""), number(5)).When("Do", text("")).Emits(number(1)).Replies(text("36"))
 }
 
+func TestAClientCannotStoreAnUnknownField(t *testing.T) {
+	store := func(_ *Sum, ctx *stead.Context, request *Text) (*Text, error) {
+		equal(t, len(request.ProtoReflect().GetUnknown()), 0)
+		ctx.Emit(request)
+		return nil, nil
+	}
+	request := text("a")
+	// Field 2 is true.
+	request.ProtoReflect().SetUnknown([]byte{0x10, 1})
+	texts := stead.EventSourced[Sum]("test.Unary", "texts", stead.Handle("Do", store), stead.Ignore[*Text]())
+	steadtest.NewEntity(t, texts, "id").When("Do", request).Emits(text("a"))
+}
+
 func TestARejectionUndoesTheCommand(t *testing.T) {
 	sum := newSum(t, func(_ *Sum, ctx *stead.Context) error {
 		ctx.Emit(number(1))

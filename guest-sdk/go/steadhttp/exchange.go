@@ -36,9 +36,14 @@ func serve(handler http.Handler, turn *core.Turn) (result error) {
 		}
 	}()
 	w := &response{turn: turn, header: http.Header{}}
-	handler.ServeHTTP(w, request.WithContext(context.WithValue(turn, responseKey{}, w)))
+	turn.Context = context.WithValue(turn.Context, responseKey{}, w)
+	// Only under a server does httputil.ReverseProxy abort a response whose source has failed.
+	handler.ServeHTTP(w, request.WithContext(context.WithValue(turn, http.ServerContextKey, &http.Server{})))
 	if w.err != nil {
 		return w.err
+	}
+	if err := w.checkSources(); err != nil {
+		return err
 	}
 	last := w.takePiece()
 	w.warnOfLateHeaders()
@@ -127,6 +132,9 @@ type response struct {
 	hasSentHead bool
 	buffer      []byte
 	err         error
+	// The bytes that the handler has written so far.
+	bodyBytes int
+	failed    *failedSource
 }
 
 func (w *response) Header() http.Header { return w.header }
@@ -161,6 +169,7 @@ func (w *response) Write(data []byte) (int, error) {
 		w.buffer = append(w.buffer, data[taken:taken+size]...)
 		taken += size
 	}
+	w.bodyBytes += taken
 	return taken, w.err
 }
 

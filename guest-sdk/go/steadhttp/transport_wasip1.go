@@ -57,13 +57,14 @@ func roundTrip(request *http.Request) (*http.Response, error) {
 		return nil, head.Err
 	}
 	response := responseOf(request, head)
-	response.Body = &body{onClose: end, next: func() ([]byte, error) {
+	source := &body{onClose: end, next: func() ([]byte, error) {
 		read := abi.Read(task.Number).Await(ctx)
 		if read.Err != nil {
 			end()
 		}
 		return read.Data, read.Err
 	}}
+	response.Body = watchSource(turn, request.URL.Host, source)
 	return response, nil
 }
 

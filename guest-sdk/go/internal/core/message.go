@@ -21,13 +21,19 @@ func Marshal(message proto.Message) []byte {
 	return data
 }
 
+// Unmarshal drops unknown fields, as all SDKs do. Otherwise a client could store a field that a later version trusts, and
+// a reserved field would never be erased. The host itself keeps those of a value's state over a rollback.
+func Unmarshal(data []byte, into proto.Message) error {
+	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data, into)
+}
+
 // Encode is Marshal with the name of the type.
 func Encode(message proto.Message) Encoded { return Encoded{NameOf(message), Marshal(message)} }
 
 // Decode reads a new message of the same type as like. It returns one also with an error.
 func Decode(like proto.Message, data []byte) (proto.Message, error) {
 	message := like.ProtoReflect().Type().New().Interface()
-	if err := proto.Unmarshal(data, message); err != nil {
+	if err := Unmarshal(data, message); err != nil {
 		return message, fmt.Errorf("not a valid %s: %w", NameOf(like), err)
 	}
 	return message, nil

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -167,6 +168,7 @@ func (w *walker) visit(value reflect.Value, pathBytes int) Picture {
 	if w.room < 0 || w.depth > depthMax {
 		return Picture{shape: text, value: ".."}
 	}
+	value = contentOf(value)
 	if leaf, isLeaf := leafOf(value); isLeaf {
 		w.room -= pathBytes + len(leaf.value)
 		return leaf
@@ -208,6 +210,31 @@ func (w *walker) visit(value reflect.Value, pathBytes int) Picture {
 	return whole
 }
 
+// contentOf opens the containers that hide state behind unsafe pointers. It returns any other value as it is.
+func contentOf(value reflect.Value) reflect.Value {
+	if value.Kind() != reflect.Struct {
+		return value
+	}
+	kind := value.Type()
+	if kind == reflect.TypeFor[sync.Map]() {
+		return reflect.ValueOf(maps.Collect(addressable(value).Addr().Interface().(*sync.Map).Range))
+	}
+	if kind.PkgPath() == "sync/atomic" && strings.HasPrefix(kind.Name(), "Pointer[") {
+		// Its first field is a [0]*T. To call Load by reflection would keep the linker from dropping methods.
+		return reflect.NewAt(kind.Field(0).Type.Elem().Elem(), value.FieldByName("v").UnsafePointer())
+	}
+	return value
+}
+
+func addressable(value reflect.Value) reflect.Value {
+	if value.CanAddr() {
+		return value
+	}
+	copied := reflect.New(value.Type()).Elem()
+	copied.Set(value)
+	return copied
+}
+
 func leafOf(value reflect.Value) (Picture, bool) {
 	switch {
 	case !value.IsValid():
@@ -231,6 +258,8 @@ func leafOf(value reflect.Value) (Picture, bool) {
 	case value.Type() == reflect.TypeFor[time.Location]():
 		location := value.Interface().(time.Location)
 		return Picture{shape: text, value: location.String()}, true
+	case value.Kind() == reflect.Chan:
+		return Picture{shape: text, value: "a channel of length " + strconv.Itoa(value.Len())}, true
 	case isTool(value.Type()):
 		return Picture{shape: text, value: value.Type().String()}, true
 	}
@@ -239,7 +268,7 @@ func leafOf(value reflect.Value) (Picture, bool) {
 
 func isTool(kind reflect.Type) bool {
 	switch kind.Kind() {
-	case reflect.Func, reflect.Chan, reflect.UnsafePointer:
+	case reflect.Func, reflect.UnsafePointer:
 		return true
 	}
 	return slices.Contains(tools, kind.PkgPath())
@@ -255,11 +284,7 @@ func number(digits string, size float64) Picture {
 
 // eachField also lends unexported fields, which reflection gives out only by their addresses.
 func eachField(value reflect.Value, visit func(name string, field reflect.Value)) {
-	if !value.CanAddr() {
-		copied := reflect.New(value.Type()).Elem()
-		copied.Set(value)
-		value = copied
-	}
+	value = addressable(value)
 	// A struct that only embeds a message has its methods too, but not its first field.
 	_, isMessage := value.Addr().Interface().(proto.Message)
 	isMessage = isMessage && value.NumField() > 0 && value.Type().Field(0).Type.Name() == "MessageState"

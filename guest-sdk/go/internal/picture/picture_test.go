@@ -4,11 +4,33 @@ import (
 	"encoding/json"
 	"math"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
+
+func TestAPictureShowsTheContentOfConcurrentContainers(t *testing.T) {
+	var state struct {
+		seen, unused sync.Map
+		last, none   atomic.Pointer[int]
+		queue        chan int
+	}
+	state.seen.Store("ada", 2)
+	state.last.Store(new(int))
+	state.queue = make(chan int, 2)
+	state.queue <- 7
+	want := `last	0
+none	null
+queue	"a channel of length 1"
+seen["ada"]	2
+`
+	if got := string(Of(&state, FieldBytesMax).Lines()); got != want {
+		t.Errorf("got\n%s", got)
+	}
+}
 
 func TestAPictureShowsValuesAndNoIdentities(t *testing.T) {
 	type ring struct{ next *ring }

@@ -1,0 +1,54 @@
+package steadhttp
+
+import (
+	"io"
+	"net/http"
+
+	"stead"
+	"stead/internal/core"
+)
+
+// failedSource is a body that failed while a handler read it. Handlers often ignore the error of io.Copy, and their
+// clients would then take a part for the whole.
+type failedSource struct {
+	host       string
+	wasRelayed bool
+}
+
+// watchSource tells the response of an HTTP handler if this body of another server fails.
+func watchSource(turn *core.Turn, host string, source *body) *body {
+	w, isHandler := turn.Value(responseKey{}).(*response)
+	if !isHandler {
+		return source
+	}
+	next := source.next
+	writtenBefore := w.bodyBytes
+	arrived := 0
+	source.next = func() ([]byte, error) {
+		piece, err := next()
+		arrived += len(piece)
+		if err != nil && err != io.EOF && (w.failed == nil || !w.failed.wasRelayed) {
+			w.failed = &failedSource{host: host, wasRelayed: arrived > 0 && w.bodyBytes-writtenBefore >= arrived}
+		}
+		return piece, err
+	}
+	return source
+}
+
+// checkSources returns an error if the response must not end as usual.
+func (w *response) checkSources() error {
+	if w.failed == nil || w.status >= http.StatusBadRequest {
+		return nil
+	}
+	if w.turn.Err() != nil && w.hasSentHead {
+		// The body has failed because the client has gone.
+		return w.turn.Err()
+	}
+	if w.failed.wasRelayed {
+		w.turn.Host.Warn("the response is broken off, because it relays a body from " + w.failed.host + " that failed")
+		return &stead.Rejection{Code: stead.Unavailable, Message: "the source of the response has failed"}
+	}
+	w.turn.Host.Warn("a body from " + w.failed.host + " failed, but the response ends as usual; if it lacks a part, " +
+		"call panic(http.ErrAbortHandler)")
+	return nil
+}

@@ -1,0 +1,73 @@
+package steadhttp
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"testing"
+
+	"stead"
+	"stead/internal/core"
+	"stead/internal/wire"
+)
+
+type warningCounter struct {
+	core.Host
+	count int
+}
+
+func (c *warningCounter) Warn(string) { c.count++ }
+
+func get(t *testing.T, handler http.HandlerFunc) (isComplete bool, warnings int) {
+	host := &warningCounter{}
+	turn := &core.Turn{Context: t.Context(), Host: host}
+	turn.Payload = wire.Message{}.With(wire.RequestTarget, []byte("/"))
+	_, isComplete = serve(handler, turn).(core.Deferred)
+	return isComplete, host.count
+}
+
+func TestAFailedBodyNeverEndsAResponseInSilence(t *testing.T) {
+	cut := stead.Reject(stead.Unavailable, "cut")
+	for _, want := range []struct {
+		end                error
+		relays, isComplete bool
+		warnings           int
+	}{
+		{end: io.EOF, relays: true, isComplete: true},
+		{end: cut, relays: true, warnings: 1},
+		{end: cut, isComplete: true, warnings: 1},
+	} {
+		isComplete, warnings := get(t, func(w http.ResponseWriter, r *http.Request) {
+			hasSent := false
+			source := watchSource(core.TurnOf(r.Context()), "source", &body{next: func() ([]byte, error) {
+				if hasSent {
+					return nil, want.end
+				}
+				hasSent = true
+				return []byte("part"), nil
+			}})
+			if want.relays {
+				io.Copy(w, source)
+			} else {
+				io.Copy(io.Discard, source)
+			}
+		})
+		if isComplete != want.isComplete || warnings != want.warnings {
+			t.Errorf("got %v with %d warnings, want %+v", isComplete, warnings, want)
+		}
+	}
+}
+
+func TestAReverseProxyAbortsWhenItsSourceFails(t *testing.T) {
+	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", "100")
+		io.WriteString(w, "part")
+	}))
+	defer source.Close()
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: source.Listener.Addr().String()})
+	if isComplete, _ := get(t, proxy.ServeHTTP); isComplete {
+		t.Error("the response looks complete")
+	}
+}
