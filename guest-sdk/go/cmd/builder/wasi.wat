@@ -21,6 +21,7 @@
   (global $IDLE_FD i32 (i32.const 1000))
 
   (global $is_held (mut i32) (i32.const 0))
+  (global $draws (mut i32) (i32.const 0))
   (global $is_idle (mut i32) (i32.const 0))
   ;; The time until Go's next timer, or -1.
   (global $idle_ns (mut i64) (i64.const 0))
@@ -55,8 +56,11 @@
   (func $min (param i32 i32) (result i32)
     (select (local.get 0) (local.get 1) (i32.lt_u (local.get 0) (local.get 1))))
 
+  (func (export "stead_draws") (result i32) (global.get $draws))
+
   (func (export "random_get") (param $at i32) (param $left i32) (result i32)
     (local $count i32)
+    (global.set $draws (i32.add (global.get $draws) (i32.const 1)))
     (loop $next
       (local.set $count (call $min (local.get $left) (i32.const 8)))
       (i64.store (global.get $SCRATCH) (call $random))

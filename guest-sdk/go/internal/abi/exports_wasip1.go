@@ -72,6 +72,7 @@ func newHandle(number uint32) uint32
 func construct(service, id string) uint32 {
 	defer reportPanic()
 	begin()
+	defer warnOfDraws(draws(), "an entity's stead.New")
 	newestEntity++
 	for entities[newestEntity] != nil {
 		newestEntity++
@@ -87,6 +88,7 @@ func destruct(self uint32) { delete(entities, self) }
 func restore(self uint32, typeName, data string) uint32 {
 	defer reportPanic()
 	begin()
+	defer warnOfDraws(draws(), "the functions of stead.Snapshots")
 	return lowerResult(core.Change{}, entities[self].Restore(core.Encoded{Type: typeName, Data: asBytes(data)}))
 }
 
@@ -95,6 +97,7 @@ func apply(self, list, length uint32) uint32 {
 	defer reportPanic()
 	events := words{list, length}.messages()
 	begin()
+	defer warnOfDraws(draws(), "the functions of stead.Apply")
 	return lowerResult(core.Change{}, entities[self].Apply(events))
 }
 
@@ -102,6 +105,7 @@ func apply(self, list, length uint32) uint32 {
 func snapshot(self uint32) uint32 {
 	defer reportPanic()
 	begin()
+	defer warnOfDraws(draws(), "the functions of stead.Snapshots")
 	// An option<message> has the layout of a state-change that is none or an update.
 	return words{}.withChange(core.Change{Update: entities[self].Snapshot()}).address()
 }
@@ -141,6 +145,7 @@ func update(service, id string, hasRow uint32, typeName, data string, list, leng
 	defer reportPanic()
 	events := words{list, length}.messages()
 	begin()
+	defer warnOfDraws(draws(), "a view")
 	var row *core.Encoded
 	if hasRow != 0 {
 		row = &core.Encoded{Type: typeName, Data: asBytes(data)}

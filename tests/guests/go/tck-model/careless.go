@@ -13,6 +13,10 @@ import (
 )
 
 var _ = stead.EventSourced[Careless]("extras.Careless", "careless",
+	stead.New(func() *Careless {
+		_ = rand.Text()
+		return &Careless{}
+	}),
 	stead.Handle("Count", (*Careless).handle),
 	stead.Apply((*Careless).counted),
 )
