@@ -1,6 +1,8 @@
 package stead
 
 import (
+	"io"
+
 	"google.golang.org/protobuf/proto"
 
 	"stead/internal/core"
@@ -54,6 +56,10 @@ type Receiver[In proto.Message] struct{ turn *core.Turn }
 func (r *Receiver[In]) Recv() (In, error) {
 	var none In
 	payload, err := r.turn.Receive()
+	if err != nil && err != io.EOF && !r.turn.Function.Handlers[r.turn.Method].StreamsOut {
+		// A loop that ends at any error takes a part of the request for the whole.
+		return none, r.turn.Watch(err, core.CallSite(0))
+	}
 	if err != nil {
 		return none, err
 	}
@@ -69,10 +75,19 @@ type Sender[Out proto.Message] struct{ turn *core.Turn }
 
 // Send starts the effects that were added before it, and sends a message unless that is nil. It waits while the caller
 // reads too slowly, and fails when the caller has gone.
-func (s *Sender[Out]) Send(message Out) error { return s.turn.Respond(core.ReplyOf(message)) }
+func (s *Sender[Out]) Send(message Out) error { return s.respond(core.ReplyOf(message)) }
 
 // Forward is Send with the response of another function.
 func (s *Sender[Out]) Forward(call Call) error {
 	target := call.target()
-	return s.turn.Respond(core.Answer{Forward: &target})
+	return s.respond(core.Answer{Forward: &target})
+}
+
+// A handler may ignore that its caller has gone, but not that a message is missing.
+func (s *Sender[Out]) respond(answer core.Answer) error {
+	err := s.turn.Respond(answer)
+	if code := CodeOf(err); code == OK || code == Canceled || code == DeadlineExceeded {
+		return err
+	}
+	return s.turn.Watch(err, core.CallSite(1))
 }
