@@ -82,7 +82,7 @@ func (c Connections[Out]) IDs() []string {
 
 // Send sends a message to one connection. The message is not stored.
 func (c Connections[Out]) Send(id string, message Out) {
-	if _, isOpen := c.find(id); isOpen {
+	if c.reaches(id) {
 		c.host().Send(id, core.Marshal(message))
 	}
 }
@@ -95,7 +95,7 @@ func (c Connections[Out]) Broadcast(message Out, except ...string) {
 // Attach replaces a connection's attachment, of at most 2 KiB. It is stored until the close, so a change costs a
 // write. A connection outlasts a deploy, so keep the attachment's type compatible.
 func (c Connections[Out]) Attach(id string, attachment proto.Message) {
-	if _, isOpen := c.find(id); isOpen {
+	if c.reaches(id) {
 		c.host().Attach(id, core.Marshal(attachment))
 	}
 }
@@ -119,9 +119,18 @@ func (c Connections[Out]) Close(id string, reason error) {
 	if status == nil {
 		panic(fmt.Sprintf("Close takes nil or the result of stead.Reject, but got: %v", reason))
 	}
-	if _, isOpen := c.find(id); isOpen {
+	if c.reaches(id) {
 		c.host().Close(id, status.Code, status.Message)
 	}
+}
+
+func (c Connections[Out]) reaches(id string) bool {
+	connection, isOpen := c.host().Find(id)
+	if isOpen && connection.Method != c.method {
+		c.turn.Host.Warn("the connections of " + c.method + " do not reach " + id + "; use those of " + connection.Method)
+		return false
+	}
+	return isOpen
 }
 
 // An id may come from a client, and a connection of another method has other types.

@@ -117,7 +117,7 @@ impl<R: Message> Connections<R> {
 
     /// Sends a message to one connection. It is not stored.
     pub fn send(&self, id: &str, message: &R) {
-        if self.find(id).is_some() {
+        if self.reaches(id) {
             self.host.send(id, &message.encode_to_vec());
         }
     }
@@ -135,7 +135,7 @@ impl<R: Message> Connections<R> {
 
     /// Replaces a connection's attachment, of at most 2 KiB. It is stored until the close, so a change costs a write.
     pub fn attach(&self, id: &str, attachment: &impl Message) {
-        if self.find(id).is_some() {
+        if self.reaches(id) {
             self.host.attach(id, &attachment.encode_to_vec());
         }
     }
@@ -152,16 +152,27 @@ impl<R: Message> Connections<R> {
 
     /// Ends a connection normally, behind the messages that it was sent. Its closing turn follows.
     pub fn close(&self, id: &str) {
-        if self.find(id).is_some() {
+        if self.reaches(id) {
             self.host.close(id, 0, "");
         }
     }
 
     /// As [`close`](Self::close), but the client gets this error.
     pub fn close_with(&self, id: &str, code: Code, reason: &str) {
-        if self.find(id).is_some() {
+        if self.reaches(id) {
             self.host.close(id, code as u32, reason);
         }
+    }
+
+    fn reaches(&self, id: &str) -> bool {
+        let Some(OpenConnection { method, .. }) = self.host.find(id) else { return false };
+        if method != self.method {
+            let own = self.method;
+            crate::eprintln!(
+                "warning: the connections of {own} do not reach {id}; use those of {method}"
+            );
+        }
+        method == self.method
     }
 
     /// An id may come from a client, and a connection of another method has other types.

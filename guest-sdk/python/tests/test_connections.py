@@ -54,6 +54,9 @@ class Handlers:
                 ctx.timer("kick", Call(self.__service__, "Obey", Line(text="kick"), None), after=1)
             case "delete":
                 ctx.delete()
+            case "astray":
+                others = ctx.connections(lambda request: StreamedCall(Call(self.__service__, "Watch", request, Line)))
+                others.send(ctx.connection_id, Line(text="lost"))
             case "text":
                 room.broadcast("text")
             case "entries":
@@ -117,6 +120,13 @@ def test_later_messages_get_nested_keys_and_claimed_fields_and_nothing_else() ->
     ada.send(sent).then_reply(Letter(to=Line(room="a", text="next"), floor=2, user="ada"))
     assert sent == Letter(to=Line(text="next"))
     ada.send(Letter(floor=0)).then_rejected(Code.INVALID_ARGUMENT)
+
+
+def test_a_send_through_another_method_warns(party: Any, capsys: Any) -> None:
+    _, ada, _ = party
+    ada.send(Line(text="astray"))
+    assert texts(ada) == ["astray", "ada in lobby"]
+    assert "use those of Join" in capsys.readouterr().err
 
 
 def test_a_message_for_another_entity_ends_the_connection(party: Any) -> None:

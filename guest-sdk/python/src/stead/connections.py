@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar, cast
@@ -46,7 +47,7 @@ class Connections(Generic[R, A]):
     def send(self, connection_id: str, message: R) -> None:
         """Sends a message to one connection. It is not stored."""
         payload = _encoded("send", self._method.reply, message)
-        if self._find(connection_id):
+        if self._reaches(connection_id):
             self._imports.send(connection_id, payload)
 
     def broadcast(self, message: R, *, except_: str | Iterable[str] = ()) -> None:
@@ -58,7 +59,7 @@ class Connections(Generic[R, A]):
         """Replaces a connection's attachment, of at most 2 KiB. It is stored until the close, so a change costs a write."""
         self._must_have_attachments()
         data = _encoded("attach", self._attached, attachment)
-        if self._find(connection_id):
+        if self._reaches(connection_id):
             self._imports.attach(connection_id, data)
 
     def attachment(self, connection_id: str) -> A | None:
@@ -69,7 +70,7 @@ class Connections(Generic[R, A]):
 
     def close(self, connection_id: str, error: Rejected | None = None) -> None:
         """Ends a connection behind the messages that it was sent. Its closing turn follows."""
-        if not self._find(connection_id):
+        if not self._reaches(connection_id):
             return
         if error is None:
             self._imports.close(connection_id, 0, "")
@@ -82,6 +83,15 @@ class Connections(Generic[R, A]):
         if self._is_over():
             raise TypeError("use the result of ctx.connections(..) before the handler returns")
         return _host.current.connections
+
+    def _reaches(self, connection_id: str) -> bool:
+        held = self._imports.find(_checked_id(connection_id))
+        if held is None:
+            return False
+        own = self._method.method
+        if held.method != own:
+            sys.stderr.write(f"warning: the connections of {own} do not reach {held.id}; use those of {held.method}\n")
+        return held.method == own
 
     def _find(self, connection_id: str) -> HeldConnection | None:
         """An id may come from a client, and a connection of another method has other types."""
