@@ -67,6 +67,12 @@ async fn accuracy_on_unseen_tickets_rises_and_survives_a_restart() {
 
     let host = host.kill_and_restart().await;
     assert_eq!(route(&host, unseen).await, predictions);
+
+    let retrying = host.services.with_header("idempotency-key", "once");
+    let correction = json!({"text": "Refund the fee", "team": "billing"});
+    let score = retrying.post("/inboxes/shop/correct", &correction).await.ok();
+    assert_eq!(score["tickets"], (TICKETS_TO_LEARN + 1).to_string());
+    assert_eq!(retrying.post("/inboxes/shop/correct", &correction).await.ok(), score);
 }
 
 async fn correct(host: &Host, tickets: &[(&str, &str)]) {

@@ -31,9 +31,10 @@ def read_vocabulary(path: Path) -> bytes:
     tokenizer = json.loads(path.read_bytes())
     normalizer = tokenizer.get("normalizer") or {}
     is_uncased = normalizer.get("lowercase") and normalizer.get("strip_accents") is not False
-    ids = tokenizer["model"]["vocab"]
-    if normalizer.get("type") != "BertNormalizer" or not is_uncased or "[CLS]" not in ids:
+    adds_cls = "[CLS]" in json.dumps(tokenizer.get("post_processor"))
+    if normalizer.get("type") != "BertNormalizer" or not is_uncased or not adds_cls:
         sys.exit(f"{path} is not the tokenizer of an uncased BERT model, and src/tokens.rs implements no other")
+    ids = tokenizer["model"]["vocab"]
     return "\n".join(sorted(ids, key=ids.get)).encode()
 
 

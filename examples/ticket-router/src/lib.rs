@@ -38,7 +38,8 @@ impl Tickets for Router {
         let Correction { inbox, text, truncate, team } = correction;
         let embedding = ctx.call(EmbedderClient::embed(Text { text, truncate }))?;
         let embedded = EmbeddedCorrection { inbox, embedding: Some(embedding), team };
-        ctx.forward(InboxesClient::learn(embedded))
+        // With the client's idempotency key, the inbox does not learn a retried correction twice.
+        ctx.forward(InboxesClient::learn(embedded).with_idempotency_key(ctx.command_id()))
     }
 }
 
