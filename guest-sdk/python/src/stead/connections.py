@@ -16,6 +16,8 @@ from stead.rejection import Rejected
 A = TypeVar("A")
 R = TypeVar("R")
 
+_NO_ATTACHMENT_TYPE = "name the type of the attachments, as in ctx.connections(RoomsClient.join, Member)"
+
 
 @dataclass(slots=True)
 class OpenConnection(Generic[A]):
@@ -23,8 +25,14 @@ class OpenConnection(Generic[A]):
 
     #: Unique for ever. It is no secret.
     id: str
-    #: The empty message until something is attached.
-    attachment: A
+    _attachment: A
+
+    @property
+    def attachment(self) -> A:
+        """A copy of the attachment, which is the empty message until something is attached."""
+        if self._attachment is None:
+            raise TypeError(_NO_ATTACHMENT_TYPE)
+        return self._attachment
 
 
 class Connections(Generic[R, A]):
@@ -52,7 +60,9 @@ class Connections(Generic[R, A]):
 
     def broadcast(self, message: R, *, except_: str | Iterable[str] = ()) -> None:
         """Sends a message to all connections, but not to those whose ids are in `except_`."""
-        ids = [except_] if isinstance(except_, str) else [_checked_id(each) for each in except_]
+        if isinstance(except_, str) or not isinstance(except_, Iterable):
+            except_ = [except_]
+        ids = [_checked_id(each) for each in except_]
         self._imports.broadcast(self._method.method, _encoded("broadcast", self._method.reply, message), ids)
 
     def attach(self, connection_id: str, attachment: A) -> None:
@@ -70,6 +80,8 @@ class Connections(Generic[R, A]):
 
     def close(self, connection_id: str, error: Rejected | None = None) -> None:
         """Ends a connection behind the messages that it was sent. Its closing turn follows."""
+        if not isinstance(error, Rejected | None):
+            raise TypeError(f"close takes a Rejected(code, reason), not a {type(error).__qualname__}")
         if not self._reaches(connection_id):
             return
         if error is None:
@@ -103,7 +115,7 @@ class Connections(Generic[R, A]):
 
     def _must_have_attachments(self) -> None:
         if self._attached is None:
-            raise TypeError("name the type of the attachments, as in ctx.connections(RoomsClient.join, Member)")
+            raise TypeError(_NO_ATTACHMENT_TYPE)
 
 
 def _checked_id(given: object) -> str:

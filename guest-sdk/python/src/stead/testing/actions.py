@@ -6,6 +6,7 @@ import time
 from collections import deque
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable
 from datetime import timedelta
+from http import HTTPStatus
 from typing import Any, Generic, Self, TypeVar
 
 from stead import _ambient, _tasks
@@ -80,7 +81,9 @@ class ActionScenario(Scenario, Generic[A]):
         return self._host.claims
 
     def handed_over(self, response: HttpResponse, claims: Claims, call: StreamedCall[Any]) -> bool:
-        """Whether a handler's response has the headers of `ctx.hand_over(claims, call)`."""
+        """Whether a handler's response has the status 200 and the headers of `ctx.hand_over(claims, call)`."""
+        if response.status != HTTPStatus.OK:
+            return False
         return self._host.handed_over.get(response.headers.get(TICKET) or "") == (claims, call._call._target())
 
     @property

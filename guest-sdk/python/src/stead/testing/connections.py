@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import dataclass, replace
 from typing import Literal
 
@@ -47,12 +48,15 @@ class FakeConnections:
         return [self._held(key) for key in self.clients if self._is_open(key)]
 
     def find(self, connection_id: str) -> HeldConnection | None:
+        self._warn_if_unknown(connection_id)
         return self._held(connection_id) if self._is_open(connection_id) or connection_id == self._own_id else None
 
     def send(self, connection_id: str, payload: bytes) -> None:
         self._deliver([connection_id], payload)
 
     def broadcast(self, method: str, payload: bytes, except_: list[str]) -> None:
+        for key in except_:
+            self._warn_if_unknown(key)
         meant = [key for key, client in self.clients.items() if client.method == method and key not in except_]
         self._deliver(meant, payload)
 
@@ -90,6 +94,10 @@ class FakeConnections:
         self._sent_bytes += len(payload)
         for key in filter(self._is_open, ids):
             self.clients[key].received += (payload,)
+
+    def _warn_if_unknown(self, key: str) -> None:
+        if key not in self.clients:
+            sys.stderr.write(f"warning: {key!r} is not the id of a connection, so it matches none\n")
 
     def _is_open(self, key: str) -> bool:
         return key in self.clients and self.clients[key].phase == "open"

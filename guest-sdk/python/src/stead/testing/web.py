@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
 from json import dumps
+from secrets import token_hex
 from typing import Any, TypedDict, Unpack, cast
 from urllib.parse import quote, urlencode
 
@@ -22,25 +23,68 @@ from stead.testing.actions import ActionScenario
 
 
 class Sending(TypedDict, total=False):
-    """A request beside its path. The method is GET, or POST if there is a `body`, `json` or a `form`."""
+    """A request beside its path. The method is GET, or POST if there is a `body`, `json`, a `form` or `files`."""
 
     method: str
     headers: Mapping[str, str]
     #: Several pieces are streamed.
     body: bytes | str | Iterable[bytes]
     json: object
-    form: Mapping[str, str]
+    #: A list repeats its field.
+    form: Mapping[str, str | Sequence[str]]
+    #: Uploads beside the form's fields: `{"photo": ("ada.png", content, "image/png")}`.
+    files: Mapping[str, tuple[str, bytes, str]]
+
+
+def _fields(form: Mapping[str, object] | Iterable[tuple[str, object]]) -> list[tuple[str, bytes]]:
+    fields = []
+    pairs = form.items() if isinstance(form, Mapping) else form
+    for name, given in pairs:
+        values = given if isinstance(given, list | tuple) else [given]
+        for value in values:
+            if hasattr(value, "read"):
+                raise _wrong_upload(name)
+            fields.append((name, value if isinstance(value, bytes) else str(value).encode()))
+    return fields
+
+
+def _wrong_upload(name: str) -> TypeError:
+    return TypeError(f"pass an upload as files={{{name!r}: (file name, bytes, content type)}}")
+
+
+def _multipart(fields: list[tuple[str, bytes]], files: Mapping[str, object]) -> tuple[str, bytes]:
+    """The content type and the body of a form with uploads."""
+    parts = [(f"name={_quoted(name)}", value) for name, value in fields]
+    for name, upload in files.items():
+        match upload:
+            case (str(file_name), bytes(content), str(content_type)):
+                head = f"name={_quoted(name)}; filename={_quoted(file_name)}\r\nContent-Type: {content_type}"
+                parts.append((head, content))
+            case _:
+                raise _wrong_upload(name)
+    boundary = token_hex(16)
+    body = b""
+    for head, content in parts:
+        body += f"--{boundary}\r\nContent-Disposition: form-data; {head}\r\n\r\n".encode() + content + b"\r\n"
+    return f"multipart/form-data; boundary={boundary}", body + f"--{boundary}--\r\n".encode()
+
+
+def _quoted(name: str) -> str:
+    escaped = name.replace('"', "%22").replace("\r", "%0D").replace("\n", "%0A")
+    return f'"{escaped}"'
 
 
 def _parts(path: str, sending: Sending) -> tuple[str, str, dict[str, str], list[bytes]]:
     """The method, the target, the headers and the pieces of the body."""
     if unknown := sending.keys() - Sending.__optional_keys__:
-        raise TypeError(f"fetch has no {min(unknown)}; it takes method, headers, and body, json or form")
+        raise TypeError(f"fetch has no {min(unknown)}; it takes method, headers, and body, json or form and files")
     headers, body = {}, sending.get("body")
     if "json" in sending:
         headers["content-type"], body = "application/json", dumps(sending["json"])
+    elif "files" in sending:
+        headers["content-type"], body = _multipart(_fields(sending.get("form", {})), sending["files"])
     elif "form" in sending:
-        headers["content-type"], body = "application/x-www-form-urlencoded", urlencode(sending["form"])
+        headers["content-type"], body = "application/x-www-form-urlencoded", urlencode(_fields(sending["form"]))
     body = body.encode() if isinstance(body, str) else body
     if isinstance(body, bytes):
         headers["content-length"], body = str(len(body)), [body]
