@@ -54,7 +54,15 @@ impl HandOverSlot {
     pub(super) fn redeem(&self, handler: &Request, response: &HandlerResponse) -> Option<HandOver> {
         let (ticket, hand_over) = *self.0.lock().take()?;
         // Middleware that replaces the response with a refusal may keep its headers.
+        if response.status >= 300 {
+            return None;
+        }
         if response.status != 200 {
+            let text = format!(
+                "the client was not handed to {}, because the response has the status {}; respond with 200\n",
+                hand_over.method.path, response.status
+            );
+            handler.add_output("", Some(text));
             return None;
         }
         for header in &response.headers {
