@@ -163,6 +163,23 @@ def test_a_wrong_use_is_named(party: Any) -> None:
         room.when(Handlers.join, Line())
 
 
+@pytest.mark.parametrize(
+    ("mistake", "words"),
+    [
+        (lambda ctx, join: ctx.connections(join).list()[0].attachment, "name the type of the attachments"),
+        (lambda ctx, join: ctx.connections(join).close(ctx.connection_id, "bye"), "takes a Rejected"),
+        (lambda ctx, join: ctx.timer("again", join(Line()), after=1), "Join streams"),
+    ],
+)
+def test_a_mistake_in_an_opening_is_named(mistake: Any, words: str) -> None:
+    def join_opened(self: Any, ctx: Any, opening: Line) -> None:
+        mistake(ctx, lambda request: StreamedCall(Call(self.__service__, "Join", request, Line)))
+
+    room = scenario(room_class(Value, join_opened=join_opened), "lobby")
+    with pytest.raises(TypeError, match=words):
+        room.connect(Handlers.join, Line(room="lobby"))
+
+
 def test_a_connection_needs_all_three_handlers() -> None:
     with pytest.raises(TypeError, match="is join_opend misspelt"):
         room_class(Value, join_opened=None, join_opend=Handlers.join_opened)

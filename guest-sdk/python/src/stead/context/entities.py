@@ -91,6 +91,7 @@ class EntityContext(AnyContext):
         handler finds the time in `planned_time`. The command fails and changes nothing if the expression or the zone is
         wrong.
         """
+        target = call._target()
         if call.service != self._service:
             raise ValueError(
                 f"the timer {name!r} of a {self._service} cannot carry a command for {call.service}; add an effect "
@@ -100,7 +101,6 @@ class EntityContext(AnyContext):
         due: AfterMs | AtMs = AfterMs(whole_ms(after) if after is not None else every_ms or 0)
         if at is not None:
             due = AtMs(whole_ms(at - EPOCH))
-        target = call._target()
         self._change(TimerChange(name, Timer(due, every_ms, with_calendar(target.method, cron, zone), target.payload)))
 
     def cancel_timer(self, name: str) -> None:
