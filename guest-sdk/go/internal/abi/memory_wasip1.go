@@ -75,7 +75,7 @@ func sliceAt[T any](address, length uint32) []T {
 func asString(data []byte) string { return unsafe.String(unsafe.SliceData(data), len(data)) }
 func asBytes(text string) []byte  { return unsafe.Slice(unsafe.StringData(text), len(text)) }
 
-// words is a value in the ABI's layout. In this contract, each field begins at a multiple of four bytes.
+// words is a value in the ABI's layout. In this contract, nearly every field begins at a multiple of four bytes.
 type words []uint32
 
 // The sizes of types, in words.

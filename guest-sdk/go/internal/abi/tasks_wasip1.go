@@ -95,6 +95,10 @@ func (w words) finished() Finished {
 	kind := w[0]
 	hasFailed := w[1] != 0
 	value := w[2:]
+	if kind == slept || kind == sent {
+		// result<_, gone> needs no alignment, so its reason is the byte after its tag.
+		value = words{w[1] >> 8}
+	}
 	switch {
 	case hasFailed && (kind == called || kind == responded || kind == read):
 		return Finished{Err: value.rejection()}

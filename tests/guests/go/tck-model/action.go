@@ -93,8 +93,8 @@ type answer struct {
 	forward *tck.OtherRequest
 }
 
-// spun keeps the compiler from removing a loop.
-var spun uint64
+// Spun keeps the compiler from removing a loop.
+var Spun uint64
 
 func (a *answer) follow(ctx *stead.ActionContext, groups ...*tck.ProcessGroup) error {
 	var steps []*tck.ProcessStep
@@ -121,7 +121,7 @@ func (a *answer) follow(ctx *stead.ActionContext, groups ...*tck.ProcessGroup) e
 			panic("as told")
 		case *tck.ProcessStep_Spin:
 			for round := range step.Spin.Rounds {
-				spun += round
+				Spun += round
 			}
 		}
 	}
