@@ -50,7 +50,8 @@ async fn in_production_a_changed_state_is_reported_and_replaced() {
 async fn the_standard_library_has_the_time_and_random_numbers_of_the_command() {
     let mut host = Host::with_guest(GUEST).await;
     assert_eq!(count(&host, "ada", "now").await.ok()["text"], "true");
-    host.logs("crypto/rand is predictable in an entity's stead.New").await;
+    let logs = host.stead(&["logs"]).await.ok().stdout;
+    assert!(logs.contains("crypto/rand is predictable in an entity's stead.New"), "{logs}");
     let mut drawn = BTreeSet::new();
     for _ in 0..2 {
         host = host.kill_and_restart().await;

@@ -13,7 +13,11 @@ const MODEL: &str = BESIDE_EVERY_KIND.model;
 const TWO: &str = BESIDE_EVERY_KIND.two;
 
 pub(super) async fn model() -> Model {
-    let model = Model::start(BESIDE_EVERY_KIND).await;
+    model_with(Options::default()).await
+}
+
+async fn model_with(options: Options) -> Model {
+    let model = Model::with(options, BESIDE_EVERY_KIND).await;
     // Go has no workflows, so its entities are the steps of one in Rust.
     if std::env::var("STEAD_TEST_LANGUAGE").is_ok_and(|language| language == "go") {
         model.host.deploy("tck-workflow").await;
@@ -172,8 +176,7 @@ async fn what_undoes_a_step_is_tried_until_it_does_not_trap_any_more() {
 
 #[tokio::test]
 async fn a_workflow_that_traps_itself_keeps_what_it_has_and_its_result_waits() {
-    let model =
-        Model::with(Options::default().argument("--effect-tries=3"), BESIDE_EVERY_KIND).await;
+    let model = model_with(Options::default().argument("--effect-tries=3")).await;
     let mut bad = step("a", &[emit("1")], 0);
     bad["crash"] = json!(true);
     start(&model, "bad", &[bad]).await;
