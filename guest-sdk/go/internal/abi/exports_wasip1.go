@@ -72,7 +72,7 @@ func newHandle(number uint32) uint32
 func construct(service, id string) uint32 {
 	defer reportPanic()
 	begin()
-	defer warnOfDraws(draws(), "an entity's stead.New")
+	defer noteDraws(draws(), "an entity's stead.New")
 	newestEntity++
 	for entities[newestEntity] != nil {
 		newestEntity++
@@ -88,7 +88,7 @@ func destruct(self uint32) { delete(entities, self) }
 func restore(self uint32, typeName, data string) uint32 {
 	defer reportPanic()
 	begin()
-	defer warnOfDraws(draws(), "the functions of stead.Snapshots")
+	defer noteDraws(draws(), "the functions of stead.Snapshots")
 	return lowerResult(core.Change{}, entities[self].Restore(core.Encoded{Type: typeName, Data: asBytes(data)}))
 }
 
@@ -97,7 +97,7 @@ func apply(self, list, length uint32) uint32 {
 	defer reportPanic()
 	events := words{list, length}.messages()
 	begin()
-	defer warnOfDraws(draws(), "the functions of stead.Apply")
+	defer noteDraws(draws(), "the functions of stead.Apply")
 	return lowerResult(core.Change{}, entities[self].Apply(events))
 }
 
@@ -105,7 +105,7 @@ func apply(self, list, length uint32) uint32 {
 func snapshot(self uint32) uint32 {
 	defer reportPanic()
 	begin()
-	defer warnOfDraws(draws(), "the functions of stead.Snapshots")
+	defer noteDraws(draws(), "the functions of stead.Snapshots")
 	// An option<message> has the layout of a state-change that is none or an update.
 	return words{}.withChange(core.Change{Update: entities[self].Snapshot()}).address()
 }
@@ -113,6 +113,9 @@ func snapshot(self uint32) uint32 {
 //go:wasmexport stead:function/entity@0.1.0#[method]instance.handle
 func handle(self uint32, method, payload string, metadata, entries uint32, id string, nowMs, _ int64) uint32 {
 	defer reportPanic()
+	if method != "stead.Picture" {
+		defer warnOfDraws()
+	}
 	entity := entities[self]
 	return lowerOutcome(entity.Handle(beginTurn(entity.Function, method, payload, words{metadata, entries}, id, nowMs)))
 }
@@ -145,7 +148,8 @@ func update(service, id string, hasRow uint32, typeName, data string, list, leng
 	defer reportPanic()
 	events := words{list, length}.messages()
 	begin()
-	defer warnOfDraws(draws(), "a view")
+	defer warnOfDraws()
+	defer noteDraws(draws(), "a view")
 	var row *core.Encoded
 	if hasRow != 0 {
 		row = &core.Encoded{Type: typeName, Data: asBytes(data)}
