@@ -14,6 +14,7 @@ use prost::Message;
 
 use crate::call::CONNECTION;
 use crate::context::Context;
+use crate::output::print_error;
 use crate::rejection::{Code, Rejection};
 #[cfg(not(target_arch = "wasm32"))]
 pub(crate) use fake::ConnectionHost;
@@ -168,9 +169,9 @@ impl<R: Message> Connections<R> {
         let Some(OpenConnection { method, .. }) = self.host.find(id) else { return false };
         if method != self.method {
             let own = self.method;
-            crate::eprintln!(
-                "warning: the connections of {own} do not reach {id}; use those of {method}"
-            );
+            print_error(format_args!(
+                "warning: the connections of {own} do not reach {id}; use those of {method}\n"
+            ));
         }
         method == self.method
     }
