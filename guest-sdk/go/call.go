@@ -28,7 +28,12 @@ func NewMethod[In, Out proto.Message](fullName string) Method[In, Out] {
 func (m Method[In, Out]) String() string { return m.service + "/" + m.name }
 
 // With describes a call, and sends nothing. Pass the result to Effect, Forward, Together or SetTimer.
+// It copies the request, so you may change that for the next call.
 func (m Method[In, Out]) With(request In, options ...CallOption) Call {
+	return m.describe(proto.Clone(request), options)
+}
+
+func (m Method[In, Out]) describe(request proto.Message, options []CallOption) Call {
 	call := Call{Service: m.service, Method: m.name, Request: request}
 	for _, option := range options {
 		option(&call)
@@ -39,13 +44,13 @@ func (m Method[In, Out]) With(request In, options ...CallOption) Call {
 // Call calls the method and waits for its response. The context must derive from that of an action or an HTTP handler.
 // The calls of several goroutines overlap. If the context ends first, the method may have run all the same.
 func (m Method[In, Out]) Call(ctx context.Context, request In, options ...CallOption) (Out, error) {
-	return m.invoke(ctx, m.With(request, options...).target())
+	return m.invoke(ctx, m.describe(request, options).target())
 }
 
 // CallAs is Call on behalf of a user whom this action has signed in. The method sees the claims as its caller's, and
 // its (stead.allow) applies. Empty claims are a visitor who has not signed in.
 func (m Method[In, Out]) CallAs(ctx context.Context, user Claims, request In, options ...CallOption) (Out, error) {
-	return m.invoke(ctx, core.AsUser("CallAs", user, m.With(request, options...).target()))
+	return m.invoke(ctx, core.AsUser("CallAs", user, m.describe(request, options).target()))
 }
 
 func (m Method[In, Out]) invoke(ctx context.Context, target core.Target) (Out, error) {

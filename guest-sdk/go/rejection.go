@@ -39,9 +39,11 @@ const (
 //	RetryAfter time.Duration // asks for another attempt after this time, whatever the code is
 type Rejection = core.Rejection
 
-// Reject returns an error with a [Rejection], whose message is formatted as by fmt.Sprintf.
+// Reject returns an error with a [Rejection], whose message is formatted as by fmt.Errorf. It wraps no other error.
+// For errors.Is, rejections with the same code and message are equal, so a sentinel matches the error of a call.
 func Reject(code Code, format string, values ...any) error {
-	return core.Running.Watch(&Rejection{Code: code, Message: fmt.Sprintf(format, values...)}, core.CallSite(0))
+	message := fmt.Errorf(format, values...).Error()
+	return core.Running.Watch(&Rejection{Code: code, Message: message}, core.CallSite(0))
 }
 
 // CodeOf returns the code of a rejection or of a context's error. It is OK for nil, and Unknown for any other error.

@@ -49,7 +49,7 @@ func Handle(name, prefix string, handler http.Handler, options ...stead.Option) 
 func HandOver(w http.ResponseWriter, r *http.Request, user stead.Claims, call stead.Call) error {
 	turn := core.TurnOf(stead.FromContext(r.Context()))
 	if response, _ := r.Context().Value(responseKey{}).(*response); response == nil || response.status != 0 {
-		panic("HandOver needs a request of an HTTP handler whose response has not begun")
+		panic("HandOver needs a request of an HTTP handler whose response has not begun; return after http.Error")
 	}
 	target := core.NewTarget(call.Service, call.Method, call.Request, call.Metadata)
 	ticket, err := turn.Invoke(r.Context(), call.Service+"/"+call.Method, core.AsUser("HandOver", user, target))

@@ -53,8 +53,14 @@ type Rejection struct {
 
 func (r *Rejection) Error() string { return r.Code.String() + ": " + r.Message }
 
-// Is lets the two errors of package context match their codes.
+// Is lets the two errors of package context match their codes, and another rejection match by code and message.
 func (r *Rejection) Is(target error) bool {
+	if watched, is := target.(*watchedError); is {
+		target = watched.Unwrap()
+	}
+	if other, _ := target.(*Rejection); other != nil {
+		return r.Code == other.Code && r.Message == other.Message
+	}
 	return r.Code == Canceled && target == context.Canceled ||
 		r.Code == DeadlineExceeded && target == context.DeadlineExceeded
 }

@@ -34,6 +34,7 @@ type Turn struct {
 	effects  []Effect
 	watched  []*watchedError
 	forwards bool
+	defers   bool
 	aborted  *Rejection
 }
 
@@ -154,6 +155,14 @@ func (t *Turn) Forward(call Target) error {
 	return Deferred(func() Answer { return Answer{Forward: &call} })
 }
 
+// ReplyWith makes an answer that is computed after the events. The turn may be nil.
+func (t *Turn) ReplyWith(compute Deferred) error {
+	if t != nil {
+		t.defers = true
+	}
+	return compute
+}
+
 // Abort rejects the command from deep inside its handler, even if that recovers. Operations that can only fail by a
 // mistake or a limit use it, so that they have no error to ignore.
 func (t *Turn) Abort(code Code, message string) {
@@ -169,19 +178,27 @@ func (t *Turn) run(self any) (Deferred, *Rejection) {
 	}
 	reply, err := t.catchAbort(handler, self)
 	if err == nil {
-		if t.forwards {
-			panic(handler.fault("called ctx.Forward, but did not return its result"))
+		if t.defers {
+			panic(handler.fault("called stead.ReplyWith, but did not return both of its results"))
 		}
-		t.warnOfIgnoredErrors()
 		answer := ReplyOf(reply)
-		return func() Answer { return answer }, nil
+		err = Deferred(func() Answer { return answer })
 	}
 	if deferred, is := err.(Deferred); is {
 		t.warnOfIgnoredErrors()
-		return deferred, nil
+		return func() Answer {
+			answer := deferred()
+			if t.forwards && answer.Forward == nil {
+				panic(handler.fault("called ctx.Forward, but did not return its result"))
+			}
+			return answer
+		}, nil
 	}
 	rejection := RejectionOf(err)
 	if rejection == nil {
+		if errors.As(err, &rejection) {
+			panic(handler.fault("returned a nil *stead.Rejection, which is not a nil error; give it the type error"))
+		}
 		if errors.As(err, new(Deferred)) {
 			panic(handler.fault("wrapped the result of Forward or ReplyWith; return it as it is"))
 		}

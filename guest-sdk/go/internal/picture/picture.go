@@ -28,6 +28,11 @@ const (
 // Values of these packages change by being used, and hold no state of an entity.
 var tools = []string{"sync", "log", "log/slog", "regexp", "os", "context", "text/template", "html/template"}
 
+// These types have several forms of one number, such as 1.5 and 1.50, and a snapshot keeps only the number.
+var decimals = []typeName{{"github.com/shopspring/decimal", "Decimal"}}
+
+type typeName struct{ path, name string }
+
 type shape int
 
 const (
@@ -258,6 +263,8 @@ func leafOf(value reflect.Value) (Picture, bool) {
 	case value.Type() == reflect.TypeFor[time.Location]():
 		location := value.Interface().(time.Location)
 		return Picture{shape: text, value: location.String()}, true
+	case slices.Contains(decimals, typeName{value.Type().PkgPath(), value.Type().Name()}):
+		return Picture{shape: text, value: fmt.Sprint(value.Interface())}, true
 	case value.Kind() == reflect.Chan:
 		return Picture{shape: text, value: "a channel of length " + strconv.Itoa(value.Len())}, true
 	case isTool(value.Type()):

@@ -2,6 +2,7 @@ package picture
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"strings"
 	"sync"
@@ -64,5 +65,17 @@ times[1]	"1970-01-01T00:00:00Z"
 	}
 	if !json.Valid(picture.JSON()) {
 		t.Errorf("%s is no JSON", picture.JSON())
+	}
+}
+
+type scaled struct{ digits, exponent int }
+
+func (s scaled) String() string { return fmt.Sprint(float64(s.digits) * math.Pow10(s.exponent)) }
+
+func TestDecimalsAreComparedByTheirValues(t *testing.T) {
+	decimals = append(decimals, typeName{"stead/internal/picture", "scaled"})
+	state := struct{ a, b scaled }{scaled{150, 0}, scaled{15, 1}}
+	if got := string(Of(&state, FieldBytesMax).JSON()); got != `{"a":"150","b":"150"}` {
+		t.Errorf("got %s", got)
 	}
 }

@@ -1,0 +1,69 @@
+package stead_test
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"stead"
+	"stead/internal/core"
+	"stead/steadhttp"
+)
+
+func TestACallKeepsItsRequestWhenTheMessageIsReused(t *testing.T) {
+	action := newAction(t, func(ctx *stead.ActionContext) (*Text, error) {
+		request := text("ada")
+		first := do.With(request)
+		request.Value = "bob"
+		ctx.Effect(first)
+		ctx.Effect(do.With(request))
+		return nil, nil
+	})
+	action.When("Do", text("")).HasEffects(do.With(text("ada")), do.With(text("bob")))
+}
+
+func TestASentinelMatchesAfterACall(t *testing.T) {
+	sentinel := stead.Reject(stead.NotFound, "no")
+	equal(t, errors.Is(core.NewRejection(stead.NotFound, "no", nil), sentinel), true)
+	equal(t, errors.Is(core.NewRejection(stead.NotFound, "other", nil), sentinel), false)
+	equal(t, errors.Is(core.NewRejection(stead.Aborted, "no", nil), sentinel), false)
+}
+
+func TestRejectFormatsAnErrorAsErrorfDoes(t *testing.T) {
+	equal(t, stead.Reject(stead.NotFound, "no: %w", io.EOF).Error(), "NOT_FOUND: no: EOF")
+}
+
+func TestAMistakenResultIsNamed(t *testing.T) {
+	reply := func() *Text { return text("reply") }
+	mistakes := map[string]func(*stead.ActionContext) (*Text, error){
+		"called ctx.Forward, but": func(ctx *stead.ActionContext) (*Text, error) {
+			_ = ctx.Forward(do.With(text("")))
+			return stead.ReplyWith(reply)
+		},
+		"called stead.ReplyWith, but": func(ctx *stead.ActionContext) (*Text, error) {
+			core.Running = core.TurnOf(ctx)
+			defer func() { core.Running = nil }()
+			response, _ := stead.ReplyWith(reply)
+			return response, nil
+		},
+		"a nil *stead.Rejection": func(*stead.ActionContext) (*Text, error) {
+			var rejection *stead.Rejection
+			return reply(), rejection
+		},
+	}
+	for want, handler := range mistakes {
+		fails(t, want, func(t testing.TB) { newAction(t, handler).When("Do", text("")) })
+	}
+}
+
+func TestAHandOverAfterAnErrorAsksForAReturn(t *testing.T) {
+	fails(t, "return after http.Error", func(t testing.TB) {
+		site := newSite(t, func(w http.ResponseWriter, r *http.Request) {
+			http.Error(w, "sign in", http.StatusUnauthorized)
+			_ = steadhttp.HandOver(w, r, nil, join.With(text("")))
+		})
+		site.Serve(httptest.NewRequest("GET", "/", nil))
+	})
+}
