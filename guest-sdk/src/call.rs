@@ -97,8 +97,9 @@ impl<R> Call<R> {
     }
 
     /// Calls that an action makes of one entity with the same key, of 1 to 200 bytes, take effect
-    /// once within 24 hours. Effects of entities and workflows have keys of their own, and a
-    /// forward has the key of its caller.
+    /// once within 24 hours. Effects of entities and workflows have keys of their own, and an
+    /// entity's forward has the key of its caller. The forward of an action or a replicated entity
+    /// has none: make one of `ctx.caller()` and `ctx.command_id()`.
     pub fn with_idempotency_key(mut self, key: &str) -> Self {
         self.call.metadata.push(IDEMPOTENCY_KEY, key);
         self

@@ -44,8 +44,9 @@ export class Call<R extends object = object> implements Target {
 
   /**
    * Calls that an action makes of one entity with the same key, of 1 to 200 bytes, take effect once within 24 hours.
-   * Effects of entities and workflows have keys of their own, and a forward has the key of its caller. Undefined and null, as for a
-   * missing header, mean no key.
+   * Effects of entities and workflows have keys of their own, and an entity's forward has the key of its caller.
+   * The forward of an action or a replicated entity has none: make one of `ctx.caller` and `ctx.commandId`.
+   * Undefined and null, as for a missing header, mean no key.
    */
   withIdempotencyKey(key: string | null | undefined): Call<R> {
     return key === undefined || key === null ? this : this.withMetadata(IDEMPOTENCY_KEY, key);

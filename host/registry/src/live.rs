@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -281,6 +281,8 @@ pub struct Method {
     pub response: MessageSchema,
     /// Resolved with the first command.
     pub metrics: OnceLock<CommandMetrics>,
+    /// The warning that a forward of this method lacks its caller's idempotency key.
+    pub unkeyed_forward_warning: Once,
 }
 
 /// What the host does to make the response of a method. Each way but the first is for other kinds or shapes of method, so
@@ -380,6 +382,7 @@ impl Method {
             request: other.request.clone(),
             response: other.response.clone(),
             metrics: OnceLock::new(),
+            unkeyed_forward_warning: Once::new(),
             source: None,
             schedule: None,
             limit: None,

@@ -6,7 +6,7 @@ pub(super) mod template;
 mod topics;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use prost_reflect::{DescriptorPool, MethodDescriptor, ServiceDescriptor};
@@ -497,6 +497,7 @@ fn check_method(
         request: schemas.schema(&descriptor.input())?,
         response: schemas.schema(&descriptor.output())?,
         metrics: OnceLock::new(),
+        unkeyed_forward_warning: Once::new(),
         descriptor,
     })
 }

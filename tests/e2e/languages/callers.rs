@@ -18,10 +18,12 @@ service Shop {
   rpc Pass(Take) returns (Voucher);
   rpc PassWithKey(Take) returns (Voucher);
   rpc Order(Take) returns (Voucher);
+  rpc Look(Take) returns (Voucher) { option idempotency_level = NO_SIDE_EFFECTS; }
 }
 service Desk {
   rpc WithCallersKey(Take) returns (Voucher);
   rpc WithOwnKey(Take) returns (Voucher);
+  rpc Send(Take) returns (Voucher);
   rpc Hook(Voucher) returns (Seen);
   rpc Relay(Voucher) returns (Seen);
   rpc RelayTwice(Voucher) returns (Seen);
@@ -49,12 +51,17 @@ class Vouchers {
     ctx.effectSync(Shop.claim({ id: "orders" }).withIdempotencyKey(ctx.commandId));
     return {};
   }
+  look() { return {}; }
   apply() { this.count += 1; }
 }
 const seen = (ctx) => ({ names: ["ce-subject", "x-tag"].filter((name) => ctx.metadata.get(name)) });
 class Front {
   withCallersKey(ctx, take) { return ctx.call(Shop.claim(take).withIdempotencyKey(`${ctx.commandId}/claim`)); }
   withOwnKey(ctx, take) { return ctx.call(Shop.claim(take).withIdempotencyKey("once")); }
+  send(ctx, take) {
+    if (take.id === "read") return ctx.forward(Shop.look(take));
+    return ctx.forward(Shop.claim(take).withIdempotencyKey(take.id === "safe" ? ctx.commandId : null));
+  }
   hook(ctx) { return seen(ctx); }
   relay(ctx, voucher) { return ctx.forward(Desk.closed(voucher)); }
   relayTwice(ctx, voucher) { return ctx.forward(Desk.relay(voucher)); }
@@ -129,6 +136,20 @@ async fn an_idempotency_key_belongs_to_its_caller() {
         with_key(client, "/Shop/Order", "front", "2").await.ok();
     }
     assert_eq!(host.events("shop", "orders").await.len(), 2);
+
+    a_forward_that_drops_its_key_is_logged_once(&host, &ada).await;
+}
+
+async fn a_forward_that_drops_its_key_is_logged_once(host: &Host, client: &Client) {
+    client.post("/Desk/Send", &json!({"id": "keyless"})).await.ok();
+    for (id, events, warnings) in [("read", 0, 0), ("safe", 1, 0), ("twice", 2, 1)] {
+        for _retry in 0..2 {
+            with_key(client, "/Desk/Send", id, "3").await.ok();
+        }
+        assert_eq!(host.events("shop", id).await.len(), events);
+        let logs = host.stead(&["logs"]).await.ok().stdout;
+        assert_eq!(logs.matches("lacks the caller's idempotency key").count(), warnings, "{logs}");
+    }
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use crate::limits;
 use crate::request::{KnownWrites, Request, WRITE_TOKEN, WriteToken};
 use stead_common::{FailureOrigin, Status, clock};
 use stead_registry::kind::call::{ATTRIBUTE, IdempotencyKey, KEY, TIMEOUT};
+use stead_registry::{Kind, descriptor};
 use stead_wasm::Call;
 
 impl Inner {
@@ -91,6 +92,9 @@ impl Inner {
         if is_forward {
             target = target.with_claims_of(request);
             target.answer_metadata = request.answer_metadata.clone();
+            if chosen.is_none() && request.idempotency_key.is_some() {
+                warn_of_unkeyed_forward(request, &target);
+            }
         }
         if let Some(key) = &chosen {
             KeyOwner::pass_on(request, key, &mut target);
@@ -107,6 +111,27 @@ impl Inner {
             ..target
         })
     }
+}
+
+/// The host cannot pass the key on by itself. A retry runs the function again, which may forward another request, and a
+/// stream may forward several. The target would refuse those, or take them for repeats.
+fn warn_of_unkeyed_forward(request: &Request, target: &Request) {
+    let warning = &request.method.unkeyed_forward_warning;
+    if warning.is_completed()
+        || matches!(target.service.kind, Kind::View | Kind::Replicated)
+        || descriptor::has_no_side_effects(&target.method.descriptor)
+    {
+        return;
+    }
+    warning.call_once(|| {
+        let text = format!(
+            "warning: the forward to {} lacks the caller's idempotency key, so a retry takes effect again; give the \
+             forward a key made of the caller and the command's id, or mark a target that only reads with option \
+             idempotency_level = NO_SIDE_EFFECTS\n",
+            target.method.path
+        );
+        request.add_output("", Some(text));
+    });
 }
 
 /// A handler may copy its client's headers into a call, and only the host may tell a consumer of an event.
