@@ -6,6 +6,8 @@ use stead_tests::eventually::eventually;
 use stead_tests::host::Options;
 use stead_tests::{Host, files};
 
+use crate::node::connections::member::Member;
+
 const COUNT: &str = "Counters/Count";
 
 fn add(id: &str, mistake: &str) -> Value {
@@ -85,6 +87,12 @@ async fn slips_are_reported_once(host: &Host) {
         assert_eq!(call(host, COUNT, "bob", "misspelt").await, Ok(0));
         assert_eq!(call(host, "Parts/Count", "ada", "stale").await, Ok(n));
         host.services.post("/careless.Clocks/Wait", &json!({})).await.ok();
+        assert_eq!(call(host, COUNT, "bob", "broadcast").await, Ok(3 + n));
+    }
+    let mut member = Member::at(host, "/careless.Counters/Join", &[]).await;
+    for _turn in ["opening", "message"] {
+        member.send(add("bob", "")).await;
+        assert_eq!(member.json().await, json!({"n": 6}));
     }
     let logs = host.stead(&["logs"]).await.stdout;
     let warnings: Vec<&str> = logs.lines().filter(|line| line.contains("warning: ")).collect();
@@ -94,6 +102,8 @@ async fn slips_are_reported_once(host: &Host) {
         "careless.Counters/Count: the property total is dropped, because careless.Total has no",
         "careless.Parts/Count: the response's field n has its value from before the command",
         "careless.Clocks/Wait: a promise becomes {} in JSON: write `await` before it (src/index.js:",
+        "careless.Counters/Count: in a message for Join, the field n has its value from before",
+        "careless.Counters/Join: in a message for Join, the field n has its value from before",
     ];
     assert_eq!(warnings.len(), expected.len(), "{logs}");
     for (warning, text) in warnings.iter().zip(expected) {

@@ -19,8 +19,21 @@ class Counter {
     if (mistake === "global") return { n: ++calls };
     if (mistake === "misspelt") return { total: this.n };
     ctx.emit(Added({ mistake }));
+    if (mistake === "broadcast") ctx.connections(Counters.join).broadcast({ n: this.n });
     return () => ({ n: this.n });
   }
+
+  joinOpened(ctx) {
+    ctx.emit(Added({}));
+    ctx.connections(Counters.join).send(ctx.connectionId, { n: this.n + 1 });
+  }
+
+  join(ctx) {
+    ctx.emit(Added({}));
+    ctx.connections(Counters.join).send(ctx.connectionId, { n: this.n });
+  }
+
+  joinClosed() {}
 
   apply({ mistake }) {
     this.n += 1;

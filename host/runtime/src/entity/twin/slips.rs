@@ -7,6 +7,7 @@ use super::{HandledByLive, Twin, ask_for_picture, fields_as_json};
 use stead_common::{EntityId, Message};
 use stead_registry::Kind;
 use stead_registry::key::KeyReader;
+use stead_wasm::connection_calls::ConnectionCall;
 use stead_wasm::{Answer, Instance, StateChange, TimerChange, Trail, slips, twins};
 
 /// After a picture with this payload, a value entity in Python or Go prints its slips. The SDKs of earlier releases ignore it.
@@ -38,6 +39,11 @@ impl Twin<'_> {
             }
             StateChange::None | StateChange::Delete => None,
         };
+        if let Some(change) = &change
+            && let Some(sent) = &outcome.connection_calls
+        {
+            lines.extend(sent.calls.iter().find_map(|call| self.slip_of_message(call, change)));
+        }
         if let Some(Change { before, after }) = change
             && let Answer::Reply(reply) = &outcome.answer
             && let Ok(response) = DynamicMessage::decode(response_type, &reply[..])
@@ -47,6 +53,22 @@ impl Twin<'_> {
             lines.push(format!("{}{slip}; to respond with the new value, {cure}", slips::MARK));
         }
         (!lines.is_empty()).then(|| lines.join("\n"))
+    }
+
+    fn slip_of_message(&self, call: &ConnectionCall, change: &Change) -> Option<String> {
+        let (name, payload) = match call {
+            ConnectionCall::Send { method, payload, .. } => (&**method, payload),
+            ConnectionCall::Broadcast { method, payload, .. } => (method.as_str(), payload),
+            ConnectionCall::Close { .. } => return None,
+        };
+        let message_type = self.service.connection(name)?.descriptor.output();
+        let message = DynamicMessage::decode(message_type, &payload[..]).ok()?;
+        let slip = stale_response::find_in_message(&message, &change.before, &change.after)?;
+        let source = if self.service.kind == Kind::Value { "the new state" } else { "the event" };
+        Some(format!(
+            "{}in a message for {name}, the {slip}; to send the new value, compute it from {source}",
+            slips::MARK
+        ))
     }
 
     /// The line has neither ids nor the timer's name, which would make it a new slip for each entity.

@@ -1,5 +1,5 @@
 //! Finds a response that shows the state from before its command. A handler runs before its change is applied, so one that
-//! reads the state for its response gets the old values.
+//! reads the state for its response gets the old values. The same holds for its messages to connections.
 //!
 //! The host cannot see what a handler has read. It compares each field of the response with the state's field of the
 //! same name, before and after the command.
@@ -51,6 +51,29 @@ pub(super) fn find(
     before: &StateOutline,
     after: &StateOutline,
 ) -> Option<String> {
+    let slip = stale_field(response, before, after, |_| true)?;
+    Some(format!("the response's {slip}"))
+}
+
+/// The same for a message to connections. One type serves all of a method's messages, so the state may be one level
+/// down, most fields are unset, and a list of one element usually holds only the news.
+pub(super) fn find_in_message(
+    message: &DynamicMessage,
+    before: &StateOutline,
+    after: &StateOutline,
+) -> Option<String> {
+    let may_be_state = |sent: &Summary| !sent.is_empty() && *sent != Summary::Elements(1);
+    let mut parts = vec![message];
+    parts.extend(message.fields().filter_map(|(_, value)| value.as_message()));
+    parts.into_iter().find_map(|part| stale_field(part, before, after, may_be_state))
+}
+
+fn stale_field(
+    response: &DynamicMessage,
+    before: &StateOutline,
+    after: &StateOutline,
+    may_be_state: fn(&Summary) -> bool,
+) -> Option<String> {
     let descriptor = response.descriptor();
     // A handler that sends a new value knows of the change. Its other fields may just be unset.
     let has_new_value = StateOutline::of_message(response)
@@ -62,13 +85,13 @@ pub(super) fn find(
     }
     descriptor.fields().find_map(|field| {
         let name = comparable(field.name());
-        let sent = Summary::of_value(&response.get_field(&field))?;
+        let sent = Summary::of_value(&response.get_field(&field)).filter(may_be_state)?;
         let new = after.0.get(&name)?;
         // A command that empties a field often responds with what it has taken out.
         let is_stale = before.0.get(&name) == Some(&sent) && *new != sent && !new.is_empty();
         is_stale.then(|| {
             format!(
-                "the response's field {} has its value from before the command, although the command changes it",
+                "field {} has its value from before the command, although the command changes it",
                 text::printable(field.name(), limits::TWIN_VALUE_BYTES_MAX)
             )
         })
@@ -162,6 +185,22 @@ mod tests {
         assert!(!is_stale(&seconds(4), within("draft", 4), within("draft", 5)));
         let hidden = |value: i64| json!({"seconds": 4, "state": {"seconds": value}});
         assert!(!is_stale(&seconds(4), hidden(4), hidden(5)));
+    }
+
+    #[test]
+    fn a_message_is_stale_one_level_down_but_not_by_an_unset_field_or_one_element() {
+        let is_found = |sent: &DynamicMessage, before: Json, after: Json| {
+            let before = StateOutline::of_fields(&before);
+            find_in_message(sent, &before, &StateOutline::of_fields(&after)).is_some()
+        };
+        let source =
+            message("google.protobuf.SourceContext", "file_name", Value::String("a".into()));
+        let nested = message("google.protobuf.Type", "source_context", Value::Message(source));
+        assert!(is_found(&nested, json!({"fileName": "a"}), json!({"fileName": "b"})));
+        assert!(!is_found(&seconds(0), json!({"seconds": 0}), json!({"seconds": 1})));
+        let paths = Value::List(vec![Value::String("b".into())]);
+        let news = message("google.protobuf.FieldMask", "paths", paths);
+        assert!(!is_found(&news, json!({"paths": ["a"]}), json!({"paths": ["a", "b"]})));
     }
 
     #[test]
