@@ -80,6 +80,21 @@ def test_a_temporary_file_outside_an_action_is_logged_once(monkeypatch, capsys) 
         assert capsys.readouterr().err.count("the events of a replay share") == warnings
 
 
+@pytest.mark.parametrize("path", ["/tmp/new", "/tmp/early"])
+def test_a_file_that_an_action_leaves_is_logged_once(monkeypatch, capsys, path: str) -> None:
+    monkeypatch.setattr(temporary, "_has_warned", False)
+    monkeypatch.setitem(temporary._initial, "/tmp/early", temporary.Node(is_folder=False))
+    monkeypatch.setattr(_host, "current", SimpleNamespace(tasks=[]))
+    for is_left, warnings in ((False, 0), (True, 1), (True, 0)):
+        temporary.descriptor(temporary.open_descriptor(path, os.O_CREAT | os.O_WRONLY)).write(b"photo")
+        if not is_left:
+            temporary.remove(path, is_folder=False)
+        if _ambient.after_action is not None:
+            _ambient.after_action()
+        temporary._clear()
+        assert capsys.readouterr().err.count("this call has left") == warnings
+
+
 @pytest.mark.parametrize(
     ("code", "places"),
     [

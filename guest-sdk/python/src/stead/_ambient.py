@@ -63,6 +63,8 @@ call = 0
 metadata: Sequence[Entry] = ()
 #: Each removes something that the next call must not see.
 before_next_call: list[Callable[[], None]] = []
+#: Runs when an action has handled a call.
+after_action: Callable[[], None] | None = None
 #: What `time.sleep` does without an `Ambient`.
 sleep: Callable[[float], None] = time.sleep
 #: While the modules of a component are imported: what `os.urandom` has returned.

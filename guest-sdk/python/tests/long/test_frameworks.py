@@ -145,9 +145,10 @@ def test_openpyxl_saves_a_workbook(evaluate):
     assert evaluate("saved_workbook()") == "[('kettle', 12)]"
 
 
-def test_temporary_files_are_bounded_and_free_their_memory(evaluate):
+def test_temporary_files_are_bounded_and_free_their_memory(host, evaluate):
     assert "raise memory_max_mib" in evaluate("write_file(500)")
     assert [evaluate("write_file(30)") for _ in range(8)] == ["None"] * 8
+    assert "this call has left in '/tmp/large' is dropped" in host.log()
 
 
 def test_the_log_has_a_swallowed_thread_and_a_setting_that_was_read_too_early(host, evaluate):

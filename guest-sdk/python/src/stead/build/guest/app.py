@@ -43,6 +43,8 @@ class Action:
             found = ACTIONS[service] = action.ActionInstance(FUNCTIONS[service])
         _environment.misses.report_early()
         answer, effects = found.handle(command)
+        if _ambient.after_action is not None:
+            _ambient.after_action()
         return Conclusion(Err(answer) if isinstance(answer, Rejected) else Ok(answer), effects)
 
 

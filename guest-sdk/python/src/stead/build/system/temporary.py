@@ -191,13 +191,28 @@ def _clear() -> None:
 
 
 def _note_write() -> None:
-    """Warns once in code that may be replayed, where a call spans other events than it did in the live run."""
-    global _has_warned
+    """In code that may be replayed, each write is suspect: a call spans other events than it did in the live run."""
     if _has_warned or _environment.misses.is_importing or isinstance(_host.current, _host.NoHost):
         return
     if _host.current.tasks is None:
-        _has_warned = True
-        print(f"warning: {SHARED_IN_REPLAY}", file=sys.stderr, flush=True)
+        _warn(f"{SHARED_IN_REPLAY}; {ONE_CALL}")
+    else:
+        _ambient.after_action = _warn_of_left_file
+
+
+def _warn_of_left_file() -> None:
+    _ambient.after_action = None
+    for path, node in _nodes.items():
+        is_unchanged = path in _initial and _initial[path].blocks == node.blocks
+        if not node.is_folder and not is_unchanged:
+            _warn(f"the data that this call has left in {path!r} is dropped; {ONE_CALL}, and remove scratch files")
+            return
+
+
+def _warn(text: str) -> None:
+    global _has_warned
+    _has_warned = True
+    print(f"warning: {text}", file=sys.stderr, flush=True)
 
 
 def keep_for_all_calls() -> None:
