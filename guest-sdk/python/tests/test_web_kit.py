@@ -3,6 +3,7 @@
 import email
 import io
 from typing import Any
+from urllib.parse import urlencode
 
 import pytest
 from stead import Call, StreamedCall, wsgi
@@ -14,8 +15,8 @@ def mirror(environ: Any, start_response: Any) -> list[bytes]:
     return [f"content-type: {environ['CONTENT_TYPE']}\r\n\r\n".encode(), environ["wsgi.input"].read()]
 
 
-def test_a_list_repeats_its_field() -> None:
-    assert http_scenario(mirror).fetch("/", form={"tag": ["a", "b c"]}).body.endswith(b"\ntag=a&tag=b+c")
+def test_pairs_repeat_a_field() -> None:
+    assert http_scenario(mirror).fetch("/", form=[("tag", "a"), ("tag", "b c")]).body.endswith(b"\ntag=a&tag=b+c")
 
 
 def test_an_upload_arrives_beside_the_fields() -> None:
@@ -26,9 +27,15 @@ def test_an_upload_arrives_beside_the_fields() -> None:
     assert (photo.get_filename(), photo.get_payload(decode=True), photo.get_content_type()) == files["photo"]
 
 
-@pytest.mark.parametrize("option", ["form", "files"])
-def test_an_upload_in_another_shape_is_refused(option: str) -> None:
-    sending: Any = {option: {"photo": (io.BytesIO(b"x"), "ada.png")}}
+@pytest.mark.parametrize("value", [[1, 2], io.BytesIO(b"x"), (io.BytesIO(b"x"), "ada.png")])
+def test_a_list_or_a_file_in_a_form_is_sent_as_text_with_a_warning(capsys, value: Any) -> None:
+    form = {"photo": value}
+    assert http_scenario(mirror).fetch("/", form=form).body.endswith(urlencode(form).encode())
+    assert "pass an upload as files=" in capsys.readouterr().err
+
+
+def test_an_upload_in_another_shape_is_refused() -> None:
+    sending: Any = {"files": {"photo": (io.BytesIO(b"x"), "ada.png")}}
     with pytest.raises(TypeError, match="pass an upload as files="):
         http_scenario(mirror).fetch("/", **sending)
 

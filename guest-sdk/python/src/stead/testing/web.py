@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
@@ -30,8 +31,8 @@ class Sending(TypedDict, total=False):
     #: Several pieces are streamed.
     body: bytes | str | Iterable[bytes]
     json: object
-    #: A list repeats its field.
-    form: Mapping[str, str | Sequence[str]]
+    #: Pairs can repeat a field: `[("tag", "a"), ("tag", "b")]`.
+    form: Mapping[str, str] | Sequence[tuple[str, str]]
     #: Uploads beside the form's fields: `{"photo": ("ada.png", content, "image/png")}`.
     files: Mapping[str, tuple[str, bytes, str]]
 
@@ -39,17 +40,18 @@ class Sending(TypedDict, total=False):
 def _fields(form: Mapping[str, object] | Iterable[tuple[str, object]]) -> list[tuple[str, bytes]]:
     fields = []
     pairs = form.items() if isinstance(form, Mapping) else form
-    for name, given in pairs:
-        values = given if isinstance(given, list | tuple) else [given]
-        for value in values:
-            if hasattr(value, "read"):
-                raise _wrong_upload(name)
-            fields.append((name, value if isinstance(value, bytes) else str(value).encode()))
+    for name, value in pairs:
+        if isinstance(value, list | tuple) or hasattr(value, "read"):
+            sys.stderr.write(
+                f"warning: the form's field {name!r} is sent as the str() of a {type(value).__name__}; "
+                f"repeat a field with form=[(name, value), ..], and {_upload_advice(name)}\n"
+            )
+        fields.append((name, value if isinstance(value, bytes) else str(value).encode()))
     return fields
 
 
-def _wrong_upload(name: str) -> TypeError:
-    return TypeError(f"pass an upload as files={{{name!r}: (file name, bytes, content type)}}")
+def _upload_advice(name: str) -> str:
+    return f"pass an upload as files={{{name!r}: (file name, bytes, content type)}}"
 
 
 def _multipart(fields: list[tuple[str, bytes]], files: Mapping[str, object]) -> tuple[str, bytes]:
@@ -61,7 +63,7 @@ def _multipart(fields: list[tuple[str, bytes]], files: Mapping[str, object]) -> 
                 head = f"name={_quoted(name)}; filename={_quoted(file_name)}\r\nContent-Type: {content_type}"
                 parts.append((head, content))
             case _:
-                raise _wrong_upload(name)
+                raise TypeError(_upload_advice(name))
     boundary = token_hex(16)
     body = b""
     for head, content in parts:
