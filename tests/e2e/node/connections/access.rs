@@ -88,6 +88,17 @@ async fn a_handler_hands_its_user_to_an_internal_connection_or_live_method() {
             "{path} {cookie}"
         );
     }
+
+    // A refusal cancels a hand-over on purpose, but another success is a mistake.
+    for (status, warnings) in [(403_u16, 0), (204, 1)] {
+        let text = status.to_string();
+        let headers = [ADA, ("x-status", text.as_str())];
+        assert_eq!(handshake_status(&host, "/door/join/b/ada", &headers).await, status);
+        let logs = host.stead(&["logs"]).await.ok().stdout;
+        let warning = format!("InnerRooms/Join, because the response has the status {status}");
+        assert_eq!(logs.matches(&warning).count(), warnings, "{logs}");
+    }
+    assert!(host.events("inner-room", "b").await.is_empty());
 }
 
 #[tokio::test]

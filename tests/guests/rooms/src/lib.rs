@@ -266,6 +266,9 @@ impl Handler for Door {
             )?,
         };
         response.headers_mut().insert("set-cookie", "seen=1".parse().expect("a header"));
+        if let Some(status) = request.headers().get("x-status") {
+            *response.status_mut() = status.as_bytes().try_into().expect("a status");
+        }
         Ok(response)
     }
 }
