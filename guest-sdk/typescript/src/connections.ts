@@ -52,7 +52,11 @@ export class Connections<O extends object, A extends object = never> {
   /** Oldest first. A connection is listed in its opening, and no longer in its close. */
   list(): { id: string; attachment: A }[] {
     const open = this.host.listOpen().filter(({ method }) => method === this.method.method);
-    return open.map(({ id, attachment }) => ({ id, attachment: this.attachmentType?.decode(attachment) as A }));
+    const type = this.attachmentType;
+    if (type) return open.map(({ id, attachment }) => ({ id, attachment: type.decode(attachment) }));
+    // The compiler lets a `never` pass for any value, so the read has to throw.
+    const refusal = { get: () => this.requireAttachmentType() };
+    return open.map(({ id }) => Object.defineProperty({ id }, "attachment", refusal) as { id: string; attachment: A });
   }
 
   /** Sends a message to one connection. The message is not stored. */

@@ -25,6 +25,7 @@ const DEEDS = {
   flood: (_ctx, room) => room.broadcast({ text: "a".repeat(4 << 20) }),
   hoard: (_ctx, room) => room.attach(room.list()[0].id, { text: "a".repeat(2048) }),
   confuse: (ctx, room) => room.send(ctx.connections(Rooms.spy).list()[0].id, {}),
+  peek: (ctx) => ctx.connections(Rooms.join).list()[0].attachment,
   ask: (ctx) => ctx.connectionId,
   both: (ctx) => ["kick", "reject"].forEach((text) => ctx.together(Rooms.do({ id: "a", text }))),
   other: (ctx) => ctx.together(Rooms.do({ id: "a", text: "kick" })),
@@ -135,6 +136,7 @@ test("mistakes are named", () => {
   const { room, ada, spy } = occupied();
   expect(() => room.when("do", { text: "confuse" })).toThrow("belongs to Spy, not to Join");
   expect(() => room.when("do", { text: "ask" })).toThrow("no connection has sent this command");
+  expect(() => room.when("do", { text: "peek" })).toThrow("name the message type of the attachments");
   expect(() => room.when("join")).toThrow("open it with `connect`");
   expect(() => room.connect("do")).toThrow("do is no connection");
   expect(() => ada.send({ id: "b" })).toThrow("id names another entity");
