@@ -108,7 +108,7 @@ func (c anyContext) EffectSync(call Call) {
 }
 
 // Forward lets another function respond instead, once the command's change is durable. The result is no failure, and
-// the handler must return it as it is:
+// the handler must return it as it is. A second Forward panics.
 //
 //	return nil, ctx.Forward(getCart.With(request))
 func (c anyContext) Forward(call Call) error { return c.turn.Forward(call.target()) }

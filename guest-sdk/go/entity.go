@@ -107,7 +107,7 @@ func (c entityContext) NeverExpire() {
 	c.turn.Expiry = &core.Timer{}
 }
 
-// Schedule says when a timer fires. The zero value fires at once.
+// Schedule says when a timer fires. One without any time fires at once, with a warning.
 type Schedule struct {
 	// After or At is the first time.
 	After time.Duration
@@ -116,6 +116,11 @@ type Schedule struct {
 	Every time.Duration
 	// Cron repeats it by a calendar instead, such as "0 9 * * MON-FRI", in a Zone such as "Europe/Berlin".
 	Cron, Zone string
+}
+
+// AsTime makes the start of 1970 of a missing Timestamp.
+func (s Schedule) lacksTime() bool {
+	return s.After == 0 && s.Every == 0 && s.Cron == "" && (s.At.IsZero() || s.At.UnixMilli() == 0)
 }
 
 // SetTimer sets or replaces a timer of this entity. The call is of a unary method of its own service, without options.
@@ -131,6 +136,9 @@ func (c entityContext) SetTimer(name string, when Schedule, call Call) {
 		panic(fmt.Sprintf("the timer %s has Every: %v, which must be at least 100 ms, and excludes Cron", name, when.Every))
 	case (when.Cron == "") != (when.Zone == ""):
 		panic("the timer " + name + ` needs Cron and Zone together, as in Cron: "0 9 * * *", Zone: "Europe/Berlin"`)
+	case when.lacksTime():
+		c.turn.Host.Warn(core.CallSite(0).String() + ": all times of the Schedule are zero, so the timer fires at once; " +
+			"if you mean that, write At: ctx.Now()")
 	case lacksUnit(when.After):
 		c.turn.Host.Warn(core.CallSite(0).String() + ": After is below 1 ms; multiply it by a unit such as time.Second")
 	}

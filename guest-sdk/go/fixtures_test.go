@@ -30,6 +30,7 @@ var (
 )
 
 // Each service has one method, Do, which takes and returns a Text. The field of a FieldMask is an APPEND field.
+// That of a Text is its entity key.
 func init() {
 	service := func(name string, streamsIn, streamsOut bool) *descriptorpb.ServiceDescriptorProto {
 		kind := ".google.protobuf.StringValue"
@@ -46,7 +47,10 @@ func init() {
 	paths.Options.ProtoReflect().SetUnknown([]byte(wire.Message{}.WithNumber(50832, 2)))
 	mask := &descriptorpb.DescriptorProto{Name: proto.String("FieldMask"), Field: []*descriptorpb.FieldDescriptorProto{paths}}
 	rows := &descriptorpb.FileDescriptorProto{Package: proto.String("google.protobuf")}
-	rows.MessageType = append(rows.MessageType, mask)
+	key := &descriptorpb.FieldDescriptorProto{Number: proto.Int32(1), Options: &descriptorpb.FieldOptions{}}
+	key.Options.ProtoReflect().SetUnknown([]byte(wire.Message{}.WithNumber(50800, 1)))
+	keyed := &descriptorpb.DescriptorProto{Name: proto.String("StringValue"), Field: []*descriptorpb.FieldDescriptorProto{key}}
+	rows.MessageType = append(rows.MessageType, mask, keyed)
 
 	set := &descriptorpb.FileDescriptorSet{File: []*descriptorpb.FileDescriptorProto{services, rows}}
 	stead.SetDescriptors(string(core.Marshal(set)))

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"stead"
 	"stead/internal/core"
@@ -42,11 +43,13 @@ func TestAMistakenResultIsNamed(t *testing.T) {
 			_ = ctx.Forward(do.With(text("")))
 			return stead.ReplyWith(reply)
 		},
-		"called stead.ReplyWith, but": func(ctx *stead.ActionContext) (*Text, error) {
-			core.Running = core.TurnOf(ctx)
-			defer func() { core.Running = nil }()
+		"called stead.ReplyWith, but": func(*stead.ActionContext) (*Text, error) {
 			response, _ := stead.ReplyWith(reply)
 			return response, nil
+		},
+		"called ctx.Forward twice": func(ctx *stead.ActionContext) (*Text, error) {
+			_ = ctx.Forward(do.With(text("ada")))
+			return nil, ctx.Forward(do.With(text("bob")))
 		},
 		"a nil *stead.Rejection": func(*stead.ActionContext) (*Text, error) {
 			var rejection *stead.Rejection
@@ -66,4 +69,22 @@ func TestAHandOverAfterAnErrorAsksForAReturn(t *testing.T) {
 		})
 		site.Serve(httptest.NewRequest("GET", "/", nil))
 	})
+}
+
+func TestATimerNeedsATimeAndItsOwnEntity(t *testing.T) {
+	set := func(t testing.TB, when stead.Schedule, id string) {
+		sum := newSum(t, func(_ *Sum, ctx *stead.Context) error {
+			ctx.SetTimer("tick", when, do.With(text(id)))
+			return nil
+		})
+		sum.When("Do", text(""))
+	}
+	later := stead.Schedule{After: time.Hour}
+	set(t, later, "id")
+	set(t, later, "")
+	set(t, stead.Schedule{Cron: "0 9 * * *", Zone: "UTC"}, "id")
+	fails(t, `names the entity "bob"`, func(t testing.TB) { set(t, later, "bob") })
+	for _, zero := range []stead.Schedule{{}, {At: time.Unix(0, 0)}} {
+		fails(t, "fires at once", func(t testing.TB) { set(t, zero, "id") })
+	}
 }

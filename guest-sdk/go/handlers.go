@@ -32,7 +32,7 @@ func Handle[T any, C handlerContext, In, Out proto.Message](name string, handler
 //	return stead.ReplyWith(func() *api.Total { return &api.Total{Cents: c.cents} })
 func ReplyWith[Out proto.Message](compute func() Out) (Out, error) {
 	var none Out
-	return none, core.Running.ReplyWith(func() core.Answer { return core.ReplyOf(compute()) })
+	return none, core.CallingTurn().ReplyWith(func() core.Answer { return core.ReplyOf(compute()) })
 }
 
 type runner = func(self any, turn *core.Turn) (proto.Message, error)

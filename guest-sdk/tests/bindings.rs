@@ -36,12 +36,15 @@ fn generated(wit: &Path, world: &str) -> String {
 fn check(folder: &str, world: &str, bindings_folder: &str) {
     let sdk = Path::new(env!("CARGO_MANIFEST_DIR"));
     let bindings = sdk.join(bindings_folder).join("bindings.rs");
-    let generated = generated(&sdk.join(folder), world);
+    compare(&bindings, &generated(&sdk.join(folder), world), folder);
+}
+
+fn compare(file: &Path, expected: &str, folder: &str) {
     if std::env::var_os(WRITE).is_some() {
-        std::fs::write(&bindings, &generated).unwrap();
+        std::fs::write(file, expected).unwrap();
     }
     assert!(
-        std::fs::read_to_string(&bindings).unwrap() == generated,
+        std::fs::read_to_string(file).unwrap() == expected,
         "the WIT in {folder} has changed; run {WRITE}=1 cargo test -p stead-sdk --test bindings"
     );
 }
@@ -59,4 +62,14 @@ fn the_bindings_of_random_bytes_fit_theirs() {
 #[test]
 fn the_bindings_of_the_guest_without_an_sdk_fit_the_contract() {
     check("wit", "function", "../tests/guests/misbehaving/wit");
+}
+
+/// It is no link, because `go mod vendor` leaves links out.
+#[test]
+fn the_go_sdk_has_a_copy_of_the_contract() {
+    let sdk = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let contract = std::fs::read_to_string(sdk.join("wit/function.wit")).unwrap();
+    let copy = sdk.join("go/cmd/builder/function.wit");
+    assert!(!copy.is_symlink());
+    compare(&copy, &contract, "wit");
 }

@@ -8,9 +8,11 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 
+	"stead"
 	"stead/internal/abi"
 	"stead/internal/core"
 )
@@ -20,14 +22,21 @@ const uploadPieceBytes = 64 << 10
 // The host manages its connections itself, and refuses these.
 var connectionHeaders = []string{"Connection", "Content-Length", "Host", "Keep-Alive", "Te", "Transfer-Encoding"}
 
-// Libraries assert that the default is an *http.Transport, so it stays one.
+// Libraries assert that the default is an *http.Transport, so it stays one. It changes in place, because a package may
+// have put it into a client already.
 func init() {
-	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+	transport, isPlain := http.DefaultTransport.(*http.Transport)
+	if !isPlain {
+		// The wrapper stays, because it may sign or refuse requests.
+		fmt.Fprintf(os.Stderr, "warning: a dependency has set http.DefaultTransport to a %T, which has no network; "+
+			"set it again in your init, with steadhttp.Transport{} as its base\n", http.DefaultTransport)
+		return
+	}
+	*transport = http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("a module has no sockets; give the client steadhttp.Transport{}")
 	}}
 	transport.RegisterProtocol("http", Transport{})
 	transport.RegisterProtocol("https", Transport{})
-	http.DefaultTransport = transport
 }
 
 func roundTrip(request *http.Request) (*http.Response, error) {
@@ -35,6 +44,15 @@ func roundTrip(request *http.Request) (*http.Response, error) {
 	if turn == nil {
 		panic("only the handler of an action can send an HTTP request")
 	}
+	response, err := awaitResponse(turn, request)
+	if err != nil {
+		// Turn.Watch cannot tell whether the handler drops this error, because net/http itself may read it.
+		turn.Host.Warn(fmt.Sprintf("a request to %s failed with the code %v", request.URL.Host, stead.CodeOf(err)))
+	}
+	return response, err
+}
+
+func awaitResponse(turn *core.Turn, request *http.Request) (*http.Response, error) {
 	operation := "the request to " + request.URL.Host
 	if err := errors.Join(turn.MayWait(operation), checkSendable(request)); err != nil {
 		if request.Body != nil {

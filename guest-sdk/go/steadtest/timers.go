@@ -48,6 +48,7 @@ func (e *Entity) Fire(name string) *Result {
 }
 
 func (e *Entity) changeTimers(changes []core.Timer) {
+	e.t.Helper()
 	for _, change := range changes {
 		delete(e.timers, change.Name)
 		if !change.IsSet || change.Name == "" {
@@ -61,6 +62,10 @@ func (e *Entity) changeTimers(changes []core.Timer) {
 		}
 		method, calendar, _ := strings.Cut(change.Method, "|")
 		schedule.Cron, schedule.Zone, _ = strings.Cut(calendar, "|")
+		if named := entityOf(decode(e.handler(method).In, change.Payload)); named != "" && named != e.id {
+			e.t.Errorf("the timer %s names the entity %q, but a timer always calls its own, %q; to call the other one "+
+				"later, let the timer's handler send an effect", change.Name, named, e.id)
+		}
 		e.timers[change.Name] = timer{schedule, method, change.Payload}
 	}
 }

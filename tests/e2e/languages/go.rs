@@ -91,9 +91,12 @@ async fn an_http_handler_serves_sends_requests_and_runs_goroutines() {
     }
     let fetch = async |origin: &str| host.services.get(&format!("/site/fetch?url={origin}/")).await;
     assert_eq!(fetch(&outside.origin).await.text(), "hello");
+    assert!(outside.last_request().contains("x-mark: wrapped"));
     let not_granted = Outside::start().await;
     assert_eq!(fetch(&not_granted.origin).await.status, 502);
     assert_eq!(not_granted.last_request(), "");
+    let logs = host.stead(&["logs"]).await.ok().stdout;
+    assert!(logs.contains("failed with the code PERMISSION_DENIED"), "{logs}");
     assert_eq!(host.services.post("/site/overlap", &json!({})).await.text(), "xxx.true");
 }
 

@@ -7,9 +7,11 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"stead/internal/abi"
 )
@@ -19,7 +21,6 @@ type listedPackage struct {
 	Name    string
 	Dir     string
 	GoFiles []string
-	Deps    []string
 }
 
 // compile builds the package in this folder, with further imports.
@@ -35,12 +36,11 @@ func compile(out string, imports []string) error {
 	if err := warnOfMistakes(); err != nil {
 		return err
 	}
-	imports = append(imports, "stead")
-	if slices.Contains(root.Deps, "net/http") {
-		// It sets http.DefaultTransport.
-		imports = append(imports, "stead/steadhttp")
+	files, err := importFiles(root.Dir, append(imports, "stead"))
+	if err != nil {
+		return err
 	}
-	overlay, err := writeOverlay(filepath.Dir(out), root.Dir, imports)
+	overlay, err := writeOverlay(filepath.Dir(out), files)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func goForWasm(arguments ...string) ([]byte, error) {
 
 func list(importPath string, flags ...string) (listedPackage, error) {
 	var listed listedPackage
-	printed, err := goForWasm(slices.Concat([]string{"list", "-json=Name,Dir,GoFiles,Deps"}, flags, []string{importPath})...)
+	printed, err := goForWasm(slices.Concat([]string{"list", "-json=Name,Dir,GoFiles"}, flags, []string{importPath})...)
 	if err != nil {
 		return listed, err
 	}
@@ -74,17 +74,36 @@ func list(importPath string, flags ...string) (listedPackage, error) {
 	return listed, err
 }
 
-// writeOverlay adds a file with imports to the main package, for this build only. It returns the value of -overlay.
-func writeOverlay(workDir, mainDir string, imports []string) (string, error) {
-	code := []byte("package main\n")
+// importFiles returns the code that this build adds to the project's packages, by their folders.
+func importFiles(mainDir string, imports []string) (map[string]string, error) {
+	const usersOfHTTP = `{{if and .Module .Module.Main (ne .Module.Path "stead")}}` +
+		`{{range .Deps}}{{if eq . "net/http"}}{{$.Name}} {{$.Dir}}{{end}}{{end}}{{end}}`
+	printed, err := goForWasm("list", "-deps", "-f", usersOfHTTP, ".")
+	if err != nil {
+		return nil, err
+	}
+	files := map[string]string{mainDir: "package main\n"}
+	for line := range strings.Lines(string(printed)) {
+		name, dir, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		// steadhttp must set up http.DefaultTransport before this package can wrap it.
+		files[dir] = fmt.Sprintf("package %s\nimport _ %q\n", name, "stead/steadhttp")
+	}
 	for _, importPath := range imports {
-		code = fmt.Appendf(code, "import _ %q\n", importPath)
+		files[mainDir] += fmt.Sprintf("import _ %q\n", importPath)
 	}
-	source := filepath.Join(workDir, "imports.overlay")
-	if err := os.WriteFile(source, code, 0o666); err != nil {
-		return "", err
+	return files, nil
+}
+
+// writeOverlay adds a file to each folder, for this build only. It returns the value of -overlay.
+func writeOverlay(workDir string, files map[string]string) (string, error) {
+	replaced := map[string]string{}
+	for index, dir := range slices.Sorted(maps.Keys(files)) {
+		source := filepath.Join(workDir, fmt.Sprintf("imports-%d.overlay", index))
+		if err := os.WriteFile(source, []byte(files[dir]), 0o666); err != nil {
+			return "", err
+		}
+		replaced[filepath.Join(dir, "stead_build_imports.go")] = source
 	}
-	replaced := map[string]string{filepath.Join(mainDir, "stead_build_imports.go"): source}
 	encoded, err := json.Marshal(map[string]any{"Replace": replaced})
 	if err != nil {
 		return "", err

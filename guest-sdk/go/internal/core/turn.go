@@ -38,9 +38,6 @@ type Turn struct {
 	aborted  *Rejection
 }
 
-// Running is the present turn of a module. It stays nil in a test, where many run at once.
-var Running *Turn
-
 type turnKey struct{}
 
 // TurnOf returns the turn from which a context derives, or nil.
@@ -151,6 +148,9 @@ func (Deferred) Error() string {
 
 // Forward makes the answer that another function gives.
 func (t *Turn) Forward(call Target) error {
+	if t.forwards {
+		panic(t.Method + " called ctx.Forward twice, but only one function can respond; use ctx.Effect for the other")
+	}
 	t.forwards = true
 	return Deferred(func() Answer { return Answer{Forward: &call} })
 }
@@ -175,6 +175,10 @@ func (t *Turn) run(self any) (Deferred, *Rejection) {
 	handler := t.Function.Handlers[t.Method]
 	if handler == nil {
 		return nil, &Rejection{Code: Unimplemented, Message: t.Function.Service + " has no method " + t.Method}
+	}
+	if Running == nil {
+		release := t.claimGoroutine()
+		defer release()
 	}
 	reply, err := t.catchAbort(handler, self)
 	if err == nil {

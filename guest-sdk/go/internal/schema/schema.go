@@ -9,7 +9,7 @@ import (
 	"stead/internal/wire"
 )
 
-// Field numbers of descriptor.proto and stead/options.proto.
+// Field numbers of descriptor.proto, stead/options.proto and cloudstate/entity_key.proto.
 const (
 	setFiles              = 1
 	anyName               = 1
@@ -26,6 +26,9 @@ const (
 	messageNested         = 3
 	fieldNumber           = 3
 	fieldOptions          = 8
+	optionEntityKey       = 50800
+	optionCloudstateKey   = 1080
+	optionLegacyKey       = 50002
 	optionStreamedCommand = 50810
 	optionChildTable      = 50832
 	childTableAppend      = 2
@@ -61,11 +64,25 @@ func Services(set string) map[string][]Method {
 
 // AppendedFields returns the fields of a message type that have (stead.child_table) = APPEND.
 func AppendedFields(set, typeName string) []protowire.Number {
+	return fieldsWith(set, typeName, func(options wire.Message) bool {
+		return options.Number(optionChildTable) == childTableAppend
+	})
+}
+
+// KeyFields returns the fields of a message type that are marked as its entity key.
+func KeyFields(set, typeName string) []protowire.Number {
+	return fieldsWith(set, typeName, func(options wire.Message) bool {
+		return options.Number(optionEntityKey) != 0 ||
+			options.Number(optionCloudstateKey) != 0 || options.Number(optionLegacyKey) != 0
+	})
+}
+
+func fieldsWith(set, typeName string, matches func(options wire.Message) bool) []protowire.Number {
 	var numbers []protowire.Number
 	for _, file := range wire.Message(set).All(setFiles) {
 		message := findMessage(string(file.Get(filePackage)), file.All(fileMessages), typeName)
 		for _, field := range message.All(messageFields) {
-			if field.Get(fieldOptions).Number(optionChildTable) == childTableAppend {
+			if matches(field.Get(fieldOptions)) {
 				numbers = append(numbers, protowire.Number(field.Number(fieldNumber)))
 			}
 		}

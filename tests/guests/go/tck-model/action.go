@@ -5,7 +5,7 @@ import (
 
 	"stead"
 
-	tck "tck-model/gen/stead/tck/v1"
+	tck "example.com/tck-model/gen/stead/tck/v1"
 )
 
 var other = stead.NewMethod[*tck.OtherRequest, *tck.ActionResponse]("stead.tck.v1.ActionTwo/Call")

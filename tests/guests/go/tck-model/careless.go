@@ -9,7 +9,7 @@ import (
 
 	"stead"
 
-	"tck-model/gen/extras"
+	"example.com/tck-model/gen/extras"
 )
 
 var _ = stead.EventSourced[Careless]("extras.Careless", "careless",

@@ -9,7 +9,7 @@ import (
 	"stead"
 	"stead/replicated"
 
-	tck "tck-model/gen/stead/tck/v1"
+	tck "example.com/tck-model/gen/stead/tck/v1"
 )
 
 var _ = stead.Replicated[Article]("stead.tck.v1.DataModel", "tck-data", stead.Handle("Process", (*Article).process))

@@ -6,7 +6,7 @@ import (
 
 	"stead"
 
-	tck "tck-model/gen/stead/tck/v1"
+	tck "example.com/tck-model/gen/stead/tck/v1"
 )
 
 var (

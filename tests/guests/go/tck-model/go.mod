@@ -1,4 +1,5 @@
-module tck-model
+// Go initializes packages in the order of their paths. As in most projects, these come before "stead".
+module example.com/tck-model
 
 go 1.24
 

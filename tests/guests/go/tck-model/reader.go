@@ -5,7 +5,7 @@ import (
 
 	"stead"
 
-	tck "tck-model/gen/stead/tck/v1"
+	tck "example.com/tck-model/gen/stead/tck/v1"
 )
 
 var _ = stead.Action[Consumer]("stead.tck.v1.EventConsumer", stead.Handle("Persisted", (*Consumer).persisted))

@@ -3,7 +3,7 @@ package main
 import (
 	"stead"
 
-	"tck-model/gen/extras"
+	"example.com/tck-model/gen/extras"
 )
 
 var join = stead.NewMethod[*extras.Note, *extras.Note]("extras.Rooms/Join")

@@ -10,8 +10,9 @@ import (
 	"stead"
 	"stead/steadhttp"
 
-	tck "tck-model/gen/stead/tck/v1"
-	workflow "tck-model/gen/stead/workflow/v1"
+	tck "example.com/tck-model/gen/stead/tck/v1"
+	workflow "example.com/tck-model/gen/stead/workflow/v1"
+	_ "example.com/tck-model/marking"
 )
 
 var startFlow = stead.NewMethod[*tck.Flow, *workflow.Status]("stead.tck.v1.FlowModel/Start")

@@ -5,7 +5,7 @@ import (
 
 	"stead"
 
-	tck "tck-model/gen/stead/tck/v1"
+	tck "example.com/tck-model/gen/stead/tck/v1"
 )
 
 var valueTwo = stead.NewMethod[*tck.ValueRequest, *tck.ValueResponse]("stead.tck.v1.ValueEntityTwo/Call")
