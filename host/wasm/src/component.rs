@@ -218,6 +218,12 @@ impl Component {
         self.inner.info.imports_connections_or_uploads
     }
 
+    /// The elements of its largest table when an instance starts.
+    pub fn initial_table_elements(&self) -> u64 {
+        let required = self.inner.synchronous.component().resources_required();
+        required.and_then(|required| required.max_initial_table_size).unwrap_or(0)
+    }
+
     /// Whether its actions may ask for secrets.
     pub fn reads_secrets(&self) -> bool {
         self.inner.info.imports_secrets || self.is_wasi_handler()
