@@ -11,6 +11,7 @@ import onnx
 from huggingface_hub import hf_hub_download
 
 DEFAULT_MODEL = "Xenova/all-MiniLM-L6-v2"
+POOLING = "1_Pooling/config.json"
 OUT = Path(__file__).parent / "model"
 
 
@@ -38,6 +39,29 @@ def read_vocabulary(path: Path) -> bytes:
     return "\n".join(sorted(ids, key=ids.get)).encode()
 
 
+def read_pooling(model: str) -> list[str]:
+    """Returns how the model combines its tokens' vectors, or nothing if it does not say."""
+    try:
+        path = Path(model, POOLING) if Path(model).is_dir() else Path(hf_hub_download(model, POOLING))
+        config = json.loads(path.read_bytes())
+    except (OSError, ValueError):
+        return []
+    prefix = "pooling_mode_"
+    return [name.removeprefix(prefix) for name, is_on in config.items() if name.startswith(prefix) and is_on]
+
+
+def check_pooling(model: str) -> None:
+    modes = read_pooling(model)
+    if not modes:
+        print(
+            f"warning: found no pooling mode in {POOLING} of {model}; "
+            "check that the model uses mean pooling, or its vectors will be wrong",
+            file=sys.stderr,
+        )
+    elif modes != ["mean_tokens"]:
+        sys.exit(f"{model} pools by {' and '.join(modes)}, but src/model.rs takes the mean; choose another model")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument(
@@ -45,6 +69,9 @@ def main() -> None:
     )
     model = parser.parse_args().model
     vocabulary = read_vocabulary(file_of(model, "tokenizer.json"))
+    # The default is an export of a model with mean pooling.
+    if model != DEFAULT_MODEL:
+        check_pooling(model)
     graph = onnx.load(file_of(model, "onnx/model.onnx"))
     digest = hashlib.sha256(vocabulary)
     for tensor in graph.graph.initializer:
