@@ -46,10 +46,12 @@ pub async fn run(args: BuildArgs, sdks: &Sdks, out: &Printer) -> Result<(), Fail
         Packages::forget(&project)?;
     }
     let options = BuildOptions { out: args.out, features: args.features, messages };
-    let path = component(&project, &options, &|step| out.say(step)).await?;
+    let (path, mut warnings) =
+        component_with_warnings(&project, &options, &|step| out.say(step)).await?;
     let file = ModuleFile::read(&path)?;
     for warning in static_folder::build_warnings(&file.bytes) {
         out.warn(&warning);
+        warnings.push(warning);
     }
     if !args.no_check {
         check::load(&check::caching_engine()?, &file).await?;
@@ -59,6 +61,7 @@ pub async fn run(args: BuildArgs, sdks: &Sdks, out: &Printer) -> Result<(), Fail
         "file": path.to_string_lossy(),
         "bytes": file.bytes.len(),
         "digest": Digest::of(&file.bytes).to_string(),
+        "warnings": warnings,
     }));
     out.text(&file.path);
     Ok(())
@@ -93,18 +96,28 @@ pub async fn component(
     options: &BuildOptions,
     progress: &dyn Fn(&str),
 ) -> anyhow::Result<PathBuf> {
+    let (path, _) = component_with_warnings(project, options, progress).await?;
+    Ok(path)
+}
+
+/// Also returns the warnings of the SDK's builder that were not shown.
+async fn component_with_warnings(
+    project: &Project,
+    options: &BuildOptions,
+    progress: &dyn Fn(&str),
+) -> anyhow::Result<(PathBuf, Vec<String>)> {
     if project.language == Language::Rust {
-        return cargo::build(project, options, progress).await;
+        return Ok((cargo::build(project, options, progress).await?, Vec::new()));
     }
     install_held_sdk(project, options.messages, progress).await?;
     let name = project.name();
     progress(&format!("building {name}"));
     let partial = project.private_dir()?.join(format!("{name}.wasm.partial"));
-    if project.language == Language::Go {
-        go::build(project, &partial, options.messages).await?;
+    let warnings = if project.language == Language::Go {
+        go::build(project, &partial, options.messages).await?
     } else {
-        script::build(project, &partial, options.messages).await?;
-    }
+        script::build(project, &partial, options.messages).await?
+    };
     let out = match &options.out {
         Some(out) => out.clone(),
         None => project.private_dir()?.join(format!("{name}.wasm")),
@@ -116,7 +129,7 @@ pub async fn component(
         std::fs::copy(&partial, &out).and_then(|_| std::fs::remove_file(&partial))
     });
     moved.with_context(|| format!("{} cannot be written", out.display()))?;
-    Ok(out)
+    Ok((out, warnings))
 }
 
 /// Writes a component again, with its code as it is and the project's static files as they are now.

@@ -54,7 +54,10 @@ async fn a_new_project_passes_its_tests_and_is_served_in_another_checkout() {
     fs::remove_dir_all(dir.join("sdk")).expect("the SDK is removed");
     let failed = run(stead(&dir).arg("build")).await;
     assert!(failed.stderr.contains("sdk/stead-go is missing"), "{failed:?}");
-    run(stead(&dir).args(["build", "--update-sdk", "--no-check"])).await.ok();
+    let arguments = ["build", "--update-sdk", "--no-check", "--format", "json"];
+    let printed = run(stead(&dir).args(arguments)).await.ok().stdout;
+    let built: serde_json::Value = serde_json::from_str(&printed).expect("JSON");
+    assert!(built["warnings"][0].to_string().contains("Stead never calls main"), "{built}");
 }
 
 #[tokio::test]

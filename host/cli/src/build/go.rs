@@ -11,7 +11,7 @@ use anyhow::{Context, ensure};
 use wit_component::{ComponentEncoder, StringEncoding};
 
 use crate::build::script::{self, DESCRIPTORS};
-use crate::build::tools::{self, ToolMessages, tool};
+use crate::build::tools::{self, ToolMessages, ToolOutput, tool};
 use crate::project::Project;
 use crate::sdk;
 use stead_wasm::properties::{ModuleProperties, append_section};
@@ -25,13 +25,17 @@ pub async fn generate(project: &Project, messages: ToolMessages) -> anyhow::Resu
     run_builder(project, None, messages).await.map(drop)
 }
 
-/// Generates the types, and writes the component to `out`.
-pub async fn build(project: &Project, out: &Path, messages: ToolMessages) -> anyhow::Result<()> {
+/// Generates the types, and writes the component to `out`. Returns the warnings that were not shown.
+pub async fn build(
+    project: &Project,
+    out: &Path,
+    messages: ToolMessages,
+) -> anyhow::Result<Vec<String>> {
     // Go does not link again if this file is up to date.
     let core = project.private_dir()?.join("core-module");
-    let printed = run_builder(project, Some(&core), messages).await?;
+    let ToolOutput { stdout, warnings } = run_builder(project, Some(&core), messages).await?;
     let (sdk_name, folder) =
-        printed.trim_end().split_once(' ').context("the SDK's builder did not name its folder")?;
+        stdout.trim_end().split_once(' ').context("the SDK's builder did not name its folder")?;
     let module = fs::read(&core).with_context(|| format!("{} cannot be read", core.display()))?;
     let mut component = encode(module, Path::new(folder))?;
     append_section(&mut component, "stead:sdk", sdk_name.as_bytes());
@@ -41,14 +45,15 @@ pub async fn build(project: &Project, out: &Path, messages: ToolMessages) -> any
         ModuleProperties { has_state_checks: true, has_guard_regions: true, computes: false };
     properties.append_to(&mut component);
     sdk::write(out, &component)?;
-    script::add_comments(project, out)
+    script::add_comments(project, out)?;
+    Ok(warnings)
 }
 
 async fn run_builder(
     project: &Project,
     out: Option<&Path>,
     messages: ToolMessages,
-) -> anyhow::Result<String> {
+) -> anyhow::Result<ToolOutput> {
     require_go(&project.dir).await?;
     script::write_descriptors(project)?;
     let mut go = tool(&project.dir, "go");
@@ -71,7 +76,7 @@ async fn run_builder(
             ToolMessages::Kept => format!("{} was not built", project.name()),
         }
     };
-    tools::run(&mut go, messages, failed).await
+    tools::run_with_warnings(&mut go, messages, failed).await
 }
 
 /// Asks in the project's folder, where Go may switch to a newer toolchain.

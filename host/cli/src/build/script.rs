@@ -36,13 +36,18 @@ const TOOL_FILES: [&str; 3] =
 
 /// Generates the types only.
 pub async fn generate(project: &Project, messages: ToolMessages) -> anyhow::Result<()> {
-    run(project, "generate", None, messages).await
+    run(project, "generate", None, messages).await.map(drop)
 }
 
-/// Generates the types, and writes the component to `out`.
-pub async fn build(project: &Project, out: &Path, messages: ToolMessages) -> anyhow::Result<()> {
-    run(project, "build", Some(out), messages).await?;
-    add_comments(project, out)
+/// Generates the types, and writes the component to `out`. Returns the warnings that were not shown.
+pub async fn build(
+    project: &Project,
+    out: &Path,
+    messages: ToolMessages,
+) -> anyhow::Result<Vec<String>> {
+    let warnings = run(project, "build", Some(out), messages).await?;
+    add_comments(project, out)?;
+    Ok(warnings)
 }
 
 /// A builder for TypeScript that waits for the next change.
@@ -206,14 +211,17 @@ async fn run(
     task: &str,
     out: Option<&Path>,
     messages: ToolMessages,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<String>> {
     let mut command = builder(project, task, out).await?;
     write_descriptors(project)?;
-    let done = tools::run(&mut command, messages, || match messages {
+    let done = tools::run_with_warnings(&mut command, messages, || match messages {
         ToolMessages::Shown => not_built(project),
         ToolMessages::Kept => format!("{} was not built", project.name()),
     });
-    let Err(error) = done.await else { return Ok(()) };
+    let error = match done.await {
+        Ok(output) => return Ok(output.warnings),
+        Err(error) => error,
+    };
     // Only asked after a failure, because it takes time.
     if project.language == Language::TypeScript {
         tools::require_node(&project.dir).await?;

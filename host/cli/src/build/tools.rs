@@ -34,6 +34,12 @@ pub enum ToolMessages {
     Kept,
 }
 
+pub struct ToolOutput {
+    pub stdout: String,
+    /// Empty if the tool's messages were shown.
+    pub warnings: Vec<String>,
+}
+
 /// A tool that runs in a folder. It is killed if nobody waits for it any more.
 pub fn tool(dir: &Path, program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
@@ -61,6 +67,15 @@ pub async fn run(
     messages: ToolMessages,
     failed: impl FnOnce() -> String,
 ) -> anyhow::Result<String> {
+    Ok(run_with_warnings(command, messages, failed).await?.stdout)
+}
+
+/// As [`run`], and returns the warnings that were kept too.
+pub async fn run_with_warnings(
+    command: &mut Command,
+    messages: ToolMessages,
+    failed: impl FnOnce() -> String,
+) -> anyhow::Result<ToolOutput> {
     command.stderr(match messages {
         ToolMessages::Shown => Stdio::inherit(),
         ToolMessages::Kept => Stdio::piped(),
@@ -68,14 +83,18 @@ pub async fn run(
     let name = name_of(command);
     let done = command.stdout(Stdio::piped()).spawn().map_err(|error| absent(&name, &error))?;
     let done = done.wait_with_output().await.with_context(|| format!("{name} was lost"))?;
+    let kept = String::from_utf8_lossy(&done.stderr).trim().to_owned();
     if !done.status.success() {
-        let kept = String::from_utf8_lossy(&done.stderr).trim().to_owned();
         match kept.is_empty() {
             true => bail!("{}", failed()),
             false => bail!("{}:\n{kept}", failed()),
         }
     }
-    Ok(String::from_utf8_lossy(&done.stdout).into_owned())
+    let warnings = kept.lines().filter_map(|line| line.strip_prefix("warning: "));
+    Ok(ToolOutput {
+        stdout: String::from_utf8_lossy(&done.stdout).into_owned(),
+        warnings: warnings.map(str::to_owned).collect(),
+    })
 }
 
 /// Runs a tool that writes to the terminal.
