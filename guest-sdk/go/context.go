@@ -140,7 +140,7 @@ func (c *ActionContext) Secret(name string) string {
 	return value
 }
 
-// ReplicatedContext is a command of a replicated entity. Its effects are called once, and not again if they fail.
+// ReplicatedContext is a command of a replicated entity. Its effects are not stored together with its change.
 type ReplicatedContext struct{ anyContext }
 
 func (*ReplicatedContext) of(turn *core.Turn) any { return &ReplicatedContext{anyContext{turn}} }

@@ -425,7 +425,7 @@ export class ValueContext<S extends object = object> extends EntityContext {
   }
 }
 
-/** The context of a command for a replicated entity. Its effects are called once, and not again if they fail. */
+/** The context of a command for a replicated entity. Its effects are not stored together with its change. */
 export class ReplicatedContext extends CommandContext {
   /** The id of this entity. */
   readonly entityId!: string;

@@ -206,7 +206,7 @@ class ValueContext(EntityContext, Generic[S]):
 
 @without_lifetime("a replicated entity has delete_forever")
 class ReplicatedContext(AnyContext):
-    """A command of a replicated entity. Its effects are called once, and not again if they fail."""
+    """A command of a replicated entity. Its effects are not stored together with its change."""
 
     _deleted = False
     _ended = False
