@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::parser::ValueSource;
@@ -32,7 +33,7 @@ pub fn run(args: ServeArgs, typed: &ArgMatches, run_node: RunNode) -> Result<(),
     let runtime = runtime()?;
     let ended = runtime.block_on(run_node(config, None));
     // Does not wait for guests in the middle of a turn.
-    runtime.shutdown_background();
+    log::end_runtime(runtime, Duration::ZERO);
     let ended = ended.map_err(|error| match error.downcast_ref() {
         Some(OpenError::StoreUrl { .. }) => Failed::usage(error.to_string()),
         _ => error.into(),

@@ -68,7 +68,7 @@ pub fn run(run_node: RunNode) -> Result<(), Failed> {
     }
     let text = log.text();
     // Nothing that is stored matters any more, so the node does not drain.
-    runtime.shutdown_timeout(limits::TEST_HOST_STOP_MAX);
+    stead_common::log::end_runtime(runtime, limits::TEST_HOST_STOP_MAX);
     drop(dir);
     respond("end", &text);
     Ok(())

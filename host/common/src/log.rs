@@ -11,7 +11,10 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fs::File;
 use std::io::{IsTerminal, Write};
 use std::panic::PanicHookInfo;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
 
+use tokio::runtime::Runtime;
 use tracing_subscriber::EnvFilter;
 
 use crate::limits;
@@ -19,6 +22,10 @@ use crate::log::format::{EscapedFields, LimitedLines};
 use crate::log::queue::LogQueue;
 
 static QUEUE: LogQueue = LogQueue::new();
+static HAS_RUNTIME_ENDED: AtomicBool = AtomicBool::new(false);
+
+/// Tokio's panic at a timer of a runtime that has ended.
+const TIMERS_ENDED: &str = "A Tokio 1.x context was found, but it is being shutdown.";
 
 /// The target of lines about what an operator did, or must repair one by one: the log has all of them.
 pub const OPERATOR: &str = "stead_operator";
@@ -64,8 +71,20 @@ pub fn init_into(json: bool, filter: &str, out: impl Write + Send + 'static) {
     }
 }
 
+/// Cancels all tasks of a node's runtime, at the end of the process.
+///
+/// Tokio cannot cancel a task that has left its worker for a guest's long call. It ends that task with a panic at its next
+/// timer instead, which the log must not report as a bug.
+pub fn end_runtime(runtime: Runtime, wait_max: Duration) {
+    HAS_RUNTIME_ENDED.store(true, SeqCst);
+    runtime.shutdown_timeout(wait_max);
+}
+
 /// Rust's own hook writes to stderr, which may take for ever.
 fn panicked(panic: &PanicHookInfo<'_>) {
+    if HAS_RUNTIME_ENDED.load(SeqCst) && panic.payload_as_str() == Some(TIMERS_ENDED) {
+        return;
+    }
     if let Some(path) = std::env::var_os(PANICS_FILE) {
         let file = File::options().create(true).append(true).open(path);
         let _ = file.and_then(|mut file| file.write_all(format!("{panic}\n").as_bytes()));
@@ -104,5 +123,37 @@ mod tests {
         let mut host = Command::new(std::env::current_exe().unwrap());
         let ended = host.arg("a_panic_is_recorded").env(PANICS_FILE, STDOUT).output().unwrap();
         assert!(String::from_utf8_lossy(&ended.stdout).contains("in the background"));
+    }
+
+    #[test]
+    fn only_the_cancellation_of_a_long_call_at_the_end_is_no_bug() {
+        const STDOUT: &str = "/dev/stdout";
+        if std::env::var(PANICS_FILE).is_ok_and(|path| path == STDOUT) {
+            init(false, "off");
+            cancel_long_call(Runtime::shutdown_background);
+            cancel_long_call(|runtime| end_runtime(runtime, Duration::ZERO));
+            std::thread::spawn(|| panic!("after the end")).join().unwrap_err();
+            return;
+        }
+        let mut host = Command::new(std::env::current_exe().unwrap());
+        let ended = host.arg("only_the_cancellation").env(PANICS_FILE, STDOUT).output().unwrap();
+        let recorded = String::from_utf8_lossy(&ended.stdout);
+        assert_eq!(recorded.matches(TIMERS_ENDED).count(), 1, "{recorded}");
+        assert!(recorded.contains("after the end"), "{recorded}");
+    }
+
+    fn cancel_long_call(end: fn(Runtime)) {
+        let runtime = Runtime::new().unwrap();
+        let handle = runtime.handle().clone();
+        let (running, progress) = std::sync::mpsc::channel();
+        runtime.spawn(async move {
+            tokio::task::block_in_place(|| {
+                running.send(()).unwrap();
+                handle.block_on(async { tokio::time::sleep(Duration::from_secs(3600)).await });
+            });
+        });
+        progress.recv().unwrap();
+        end(runtime);
+        progress.recv().unwrap_err();
     }
 }
