@@ -21,33 +21,37 @@ func (s Set[T]) Len() int {
 // Contains reports whether the element is there.
 func (s Set[T]) Contains(element T) bool {
 	data, at := locate(s.handle)
-	return data.SetContains(at, encode(element, canonical))
+	return data.SetContains(at, s.keys().find(element))
 }
 
 // All yields the elements in the order of their encodings, so strings are sorted.
 func (s Set[T]) All() iter.Seq[T] {
 	return func(yield func(T) bool) {
-		data, at := locate(s.handle)
-		eachPaged(data.SetElements, at, func(element string) bool { return yield(decode[T](element)) })
+		s.keys().each(func(element T, _ string) bool { return yield(element) })
 	}
 }
 
 // Add reports whether the element is new.
 func (s Set[T]) Add(element T) bool {
 	data, at := locate(s.handle)
-	return data.SetInsert(at, encode(element, canonical))
+	return data.SetInsert(at, s.keys().find(element))
 }
 
 // Remove reports whether the element was there.
 func (s Set[T]) Remove(element T) bool {
-	data, at := locate(s.handle)
-	return data.SetRemove(at, encode(element, canonical))
+	data, _ := locate(s.handle)
+	return s.keys().remove(element, data.SetRemove)
 }
 
 // Clear removes all elements.
 func (s Set[T]) Clear() {
 	data, at := locate(s.handle)
 	data.SetClear(at)
+}
+
+func (s Set[T]) keys() keys[T] {
+	data, _ := locate(s.handle)
+	return keys[T]{core.LocationOf(s.handle), data.SetContains, data.SetElements}
 }
 
 // GrowSet is a set from which nothing is removed. It costs less than a [Set] if elements are added again and again.
@@ -67,7 +71,7 @@ func (s GrowSet[T]) All() iter.Seq[T] { return Set[T](s).All() }
 // Add reports whether the element is new.
 func (s GrowSet[T]) Add(element T) bool {
 	data, at := locate(s.handle)
-	return data.SetAdd(at, encode(element, canonical))
+	return data.SetAdd(at, Set[T](s).keys().find(element))
 }
 
 // Map holds replicated data by keys. V is a type of this package, or a struct with fields like an entity's. If one node
@@ -79,7 +83,7 @@ func (Map[K, V]) shape() (string, reflect.Type, error) {
 }
 
 // At returns the data of a key, to read and to change. They are empty if the key is not there; a write adds it.
-func (m Map[K, V]) At(key K) V { return m.at(encode(key, canonical)) }
+func (m Map[K, V]) At(key K) V { return m.at(m.keys().find(key)) }
 
 // Len returns the number of keys.
 func (m Map[K, V]) Len() int {
@@ -90,35 +94,38 @@ func (m Map[K, V]) Len() int {
 // Contains reports whether the key is there.
 func (m Map[K, V]) Contains(key K) bool {
 	data, at := locate(m.handle)
-	return data.MapContains(at, encode(key, canonical))
+	return data.MapContains(at, m.keys().find(key))
 }
 
 // Keys yields the keys in the order of their encodings, so strings are sorted.
 func (m Map[K, V]) Keys() iter.Seq[K] {
 	return func(yield func(K) bool) {
-		data, at := locate(m.handle)
-		eachPaged(data.MapKeys, at, func(key string) bool { return yield(decode[K](key)) })
+		m.keys().each(func(key K, _ string) bool { return yield(key) })
 	}
 }
 
 // All is Keys with the data of each.
 func (m Map[K, V]) All() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		data, at := locate(m.handle)
-		eachPaged(data.MapKeys, at, func(key string) bool { return yield(decode[K](key), m.at(key)) })
+		m.keys().each(func(key K, stored string) bool { return yield(key, m.at(stored)) })
 	}
 }
 
 // Remove removes a key with its data, and reports whether it was there.
 func (m Map[K, V]) Remove(key K) bool {
-	data, at := locate(m.handle)
-	return data.MapRemove(at, encode(key, canonical))
+	data, _ := locate(m.handle)
+	return m.keys().remove(key, data.MapRemove)
 }
 
 // Clear removes all keys.
 func (m Map[K, V]) Clear() {
 	data, at := locate(m.handle)
 	data.MapClear(at)
+}
+
+func (m Map[K, V]) keys() keys[K] {
+	data, _ := locate(m.handle)
+	return keys[K]{core.LocationOf(m.handle), data.MapContains, data.MapKeys}
 }
 
 func (m Map[K, V]) at(encodedKey string) (value V) {

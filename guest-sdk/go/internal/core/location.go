@@ -18,6 +18,28 @@ func (l Location) Within(step string) Location {
 	return Location{l.Turn, append(slices.Clip(l.Place), step)}
 }
 
+// KnownKeys has the encoded keys of a set or a map that a turn has seen. It may have removed some since.
+type KnownKeys struct {
+	// Unusual has those that are not canonical, by the result of Marshal for their values.
+	Unusual map[string][]string
+	// Partial has those with unknown fields, by the pointers of their decoded messages, which only look equal.
+	Partial map[any]string
+	// Unread has those that no search has decoded, by a hash. It is nil before the first search.
+	Unread map[uint64][]string
+}
+
+// Keys returns the known keys of the set or map at this location.
+func (l Location) Keys() *KnownKeys {
+	if l.Turn.knownKeys == nil {
+		l.Turn.knownKeys = map[string]*KnownKeys{}
+	}
+	place := fmt.Sprintf("%q", l.Place)
+	if l.Turn.knownKeys[place] == nil {
+		l.Turn.knownKeys[place] = &KnownKeys{Unusual: map[string][]string{}, Partial: map[any]string{}}
+	}
+	return l.Turn.knownKeys[place]
+}
+
 // Handle is embedded in each type of package replicated. Its methods are unexported, so they stay out of that API.
 type Handle struct{ location Location }
 

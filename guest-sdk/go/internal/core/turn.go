@@ -28,6 +28,7 @@ type Turn struct {
 	Erases     bool
 	EndsStream bool
 
+	knownKeys   map[string]*KnownKeys
 	hasReturned atomic.Bool
 	// In a test, the goroutines of an action run in parallel.
 	lock     sync.Mutex
