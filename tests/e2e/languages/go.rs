@@ -73,6 +73,7 @@ async fn the_logs_have_what_is_printed_and_the_line_of_a_nil_pointer() {
     for text in ["no text: ", "counting id=ada", "nil pointer", &format!("careless.go:{line}")] {
         assert!(logs.contains(text), "{text}: {logs}");
     }
+    assert!(logs.contains("printed in init"), "{logs}");
 }
 
 #[tokio::test]

@@ -16,11 +16,16 @@
   (global $EBADF i32 (i32.const 8))
   ;; For results of the host. Go's linker leaves the first 12 KiB of the memory unused.
   (global $SCRATCH i32 (i32.const 4096))
+  ;; A copy of the output of init, which internal/abi/init_wasip1.go prints.
+  (global $INIT_OUTPUT i32 (i32.const 5120))
+  (global $INIT_OUTPUT_BYTES_MAX i32 (i32.const 7168))
   (global $WRITE_BYTES_MAX i32 (i32.const 4096))
   ;; A file that becomes readable when all goroutines wait. The SDK reads it, and then waits for the host.
   (global $IDLE_FD i32 (i32.const 1000))
 
   (global $is_held (mut i32) (i32.const 0))
+  (global $is_in_init (mut i32) (i32.const 1))
+  (global $init_bytes (mut i32) (i32.const 0))
   (global $draws (mut i32) (i32.const 0))
   (global $is_idle (mut i32) (i32.const 0))
   ;; The time until Go's next timer, or -1.
@@ -69,10 +74,24 @@
       (br_if $next (local.tee $left (i32.sub (local.get $left) (local.get $count)))))
     (global.get $OK))
 
+  (func (export "stead_end_init") (result i32)
+    (global.set $is_in_init (i32.const 0))
+    (global.get $init_bytes))
+
+  (func $copy_init_output (param $at i32) (param $count i32)
+    (local $kept i32)
+    (local.set $kept (call $min (global.get $init_bytes) (global.get $INIT_OUTPUT_BYTES_MAX)))
+    (memory.copy
+      (i32.add (global.get $INIT_OUTPUT) (local.get $kept))
+      (local.get $at)
+      (call $min (local.get $count) (i32.sub (global.get $INIT_OUTPUT_BYTES_MAX) (local.get $kept))))
+    (global.set $init_bytes (i32.add (global.get $init_bytes) (local.get $count))))
+
   ;; Streams take bytes. `stead:function/output` would trap on text that is not UTF-8.
   (func $print (param $fd i32) (param $at i32) (param $left i32)
     (local $stream i32) (local $count i32)
     (if (global.get $is_held) (then (return)))
+    (if (global.get $is_in_init) (then (call $copy_init_output (local.get $at) (local.get $left))))
     (local.set $stream (if (result i32) (i32.eq (local.get $fd) (i32.const 1)) (then (call $stdout)) (else (call $stderr))))
     (loop $next
       (local.set $count (call $min (local.get $left) (global.get $WRITE_BYTES_MAX)))

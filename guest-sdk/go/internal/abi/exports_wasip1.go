@@ -7,6 +7,9 @@ import (
 	"stead/internal/core"
 )
 
+// The host asks for the state by this method, and drops its output.
+const pictureMethod = "stead.Picture"
+
 var (
 	entities     = map[uint32]*core.Entity{}
 	newestEntity uint32
@@ -23,6 +26,7 @@ var _ = []any{realloc, describe, construct, destruct, restore, apply, snapshot, 
 func begin() {
 	enter()
 	leave()
+	endInit()
 	core.Running = nil
 	goroutinesBefore = runtime.NumGoroutine()
 }
@@ -30,6 +34,9 @@ func begin() {
 func beginTurn(function *core.Function, method, payload string, metadata words, id string, nowMs int64) *core.Turn {
 	command := core.Command{Method: method, Payload: asBytes(payload), Metadata: metadata.entries(), ID: id, NowMs: nowMs}
 	begin()
+	if method != pictureMethod {
+		showInitOutput()
+	}
 	core.Running = &core.Turn{Context: context.Background(), Command: command, Host: host{}, Function: function}
 	return core.Running
 }
@@ -113,7 +120,7 @@ func snapshot(self uint32) uint32 {
 //go:wasmexport stead:function/entity@0.1.0#[method]instance.handle
 func handle(self uint32, method, payload string, metadata, entries uint32, id string, nowMs, _ int64) uint32 {
 	defer reportPanic()
-	if method != "stead.Picture" {
+	if method != pictureMethod {
 		defer warnOfDraws()
 	}
 	entity := entities[self]
@@ -148,6 +155,7 @@ func update(service, id string, hasRow uint32, typeName, data string, list, leng
 	defer reportPanic()
 	events := words{list, length}.messages()
 	begin()
+	showInitOutput()
 	defer warnOfDraws()
 	defer noteDraws(draws(), "a view")
 	var row *core.Encoded

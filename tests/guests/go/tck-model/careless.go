@@ -21,6 +21,8 @@ var _ = stead.EventSourced[Careless]("extras.Careless", "careless",
 	stead.Apply((*Careless).counted),
 )
 
+func init() { slog.Info("printed in init") }
+
 // Careless makes the mistakes that the host must find, and does what only looks like one.
 type Careless struct {
 	count int
