@@ -493,7 +493,7 @@ mod tests {
             found.map(|suite| suite.name).collect()
         };
         assert_eq!(suites("e2e::clusters::new", false), ["clusters"]);
-        assert_eq!(suites("e2e::node::models::new", false), ["node", "typescript", "python"]);
+        assert_eq!(suites("e2e::node::models::new", false), ["node", "typescript", "python", "go"]);
         assert_eq!(suites("faults::kills::new", false), ["faults"]);
         assert_eq!(suites("faults::kills::new", true), ["long-kills"]);
         assert_eq!(suites("new-crate::tests::new", false), ["unit"]);
