@@ -235,7 +235,9 @@ fn schedule_runs(world: &mut World) -> Vec<String> {
     let is_ahead = |tick: &String| {
         tick.parse().is_ok_and(|ms: u64| (now_ms..now_ms + 3 * HOUR_MS).contains(&ms))
     };
-    let may_wait = world.nodes.is_time_unconfirmed && ticks.iter().any(is_ahead);
+    let was_fast = world.nodes.is_time_unconfirmed && ticks.iter().any(is_ahead);
+    // A slow clock has not reached the time that was planned before it.
+    let may_wait = was_fast || world.nodes.is_time_behind;
     match ticks.len() > world.ticks || may_wait {
         true => Vec::new(),
         false => vec![format!("it has not run again: {}", world.nodes.get("/v1/schedules").body)],
