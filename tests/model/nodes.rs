@@ -106,7 +106,7 @@ pub struct Nodes {
     pub clock: Clock,
     /// A single node has started at a time that it cannot confirm while the test waits.
     pub is_time_unconfirmed: bool,
-    /// That time was too early, and the node keeps it even if its clock is mended.
+    /// Such a time was too early. The node takes a correction for a jump, and remembers that over restarts.
     pub is_time_behind: bool,
     pub runtime: Runtime,
     /// The metrics that each process has shown last, by its id.
@@ -235,7 +235,7 @@ impl Nodes {
             // At its start, a single node cannot tell a wrong clock from an outage.
             self.clock.skip(0, self.all[0].skew_ms.abs_diff(self.skews_ms.0));
             self.is_time_unconfirmed = true;
-            self.is_time_behind = self.all[0].skew_ms < 0;
+            self.is_time_behind |= self.all[0].skew_ms < 0;
         }
         for index in 0..self.all.len() {
             if self.all[index].host.is_none() {
