@@ -101,7 +101,7 @@ pub async fn component(
 }
 
 /// Also returns the warnings of the SDK's builder that were not shown.
-async fn component_with_warnings(
+pub async fn component_with_warnings(
     project: &Project,
     options: &BuildOptions,
     progress: &dyn Fn(&str),

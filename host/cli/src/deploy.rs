@@ -175,6 +175,7 @@ async fn deploy(
             "methods_removed": removed,
             "grants": render::grants(&answer.grants),
             "notes": answer.notes,
+            "warnings": warnings(files, Some(&answer)),
         }));
         return canary::wait(admin, args, &digests, out).await;
     }
@@ -261,17 +262,19 @@ fn uploaded(file: &ModuleFile, module: &api::UploadModuleResponse) -> Value {
 pub async fn modules(paths: &[PathBuf], out: &Printer) -> Result<Vec<ModuleFile>, Failed> {
     let mut files = Vec::new();
     for path in paths {
-        let file = if path.is_dir() { &built(path, out).await? } else { path };
-        files.push(ModuleFile::read(file)?);
+        let file = if path.is_dir() { built(path, out).await? } else { ModuleFile::read(path)? };
+        files.push(file);
     }
     Ok(files)
 }
 
 /// Builds a project. The host checks the component.
-async fn built(dir: &Path, out: &Printer) -> Result<PathBuf, Failed> {
+async fn built(dir: &Path, out: &Printer) -> Result<ModuleFile, Failed> {
     let project = Project::find(dir)?;
     let options = BuildOptions { messages: build::messages(out), ..Default::default() };
-    Ok(build::component(&project, &options, &|step| out.say(step)).await?)
+    let (path, build_warnings) =
+        build::component_with_warnings(&project, &options, &|step| out.say(step)).await?;
+    Ok(ModuleFile { build_warnings, ..ModuleFile::read(&path)? })
 }
 
 /// Uploads one module after the other, and shows the progress.
@@ -347,15 +350,30 @@ pub async fn upload(
     Ok(answer)
 }
 
-/// Prints all that the host has remarked on a deployment. A broken rule is a warning, although it was allowed.
+/// Prints all that the host has remarked on a deployment.
 pub fn print_notes(answer: &api::DeployResponse, out: &Printer) {
     for note in &answer.notes {
-        if answer.warnings.contains(note) || Break::is_note(note) {
+        if is_warning(answer, note) {
             out.warn(note);
         } else {
             out.say(note);
         }
     }
+}
+
+/// The warnings of the builds and of the host, for the output in JSON.
+pub fn warnings(files: &[ModuleFile], answer: Option<&api::DeployResponse>) -> Vec<String> {
+    let mut warnings: Vec<String> =
+        files.iter().flat_map(|file| file.build_warnings.clone()).collect();
+    if let Some(answer) = answer {
+        warnings.extend(answer.notes.iter().filter(|note| is_warning(answer, note)).cloned());
+    }
+    warnings
+}
+
+/// A broken rule is a warning, although it was allowed.
+fn is_warning(answer: &api::DeployResponse, note: &str) -> bool {
+    answer.warnings.iter().any(|warning| warning == note) || Break::is_note(note)
 }
 
 /// For commands that do not ask, as `stead deploy` would.

@@ -17,6 +17,8 @@ pub struct ModuleFile {
     /// The last part of the path: the host's name for the module.
     pub name: String,
     pub bytes: Bytes,
+    /// The warnings that were not shown, if this command has built the module.
+    pub build_warnings: Vec<String>,
 }
 
 impl ModuleFile {
@@ -50,7 +52,12 @@ impl ModuleFile {
             return Err(too_large(&format!("more than {}", units::size(max))));
         }
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
-        Ok(Self { path: shown, name: name.unwrap_or_default(), bytes: bytes.into() })
+        Ok(Self {
+            path: shown,
+            name: name.unwrap_or_default(),
+            bytes: bytes.into(),
+            build_warnings: Vec::new(),
+        })
     }
 }
 

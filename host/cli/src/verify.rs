@@ -38,6 +38,7 @@ pub async fn run(args: VerifyArgs, out: &Printer) -> Result<(), Failed> {
         "unreadable_count": report.unreadable_count,
         "unreadable": report.unreadable.iter().map(render).collect::<Value>(),
         "notes": verdict.iter().flatten().flat_map(|plan| plan.notes.clone()).collect::<Value>(),
+        "warnings": deploy::warnings(&files, verdict.as_ref().ok().and_then(Option::as_ref)),
     }));
     let plan = verdict.map_err(|failed| stage::with_file_hint(failed, &grants))?;
     verification::readable(&report)?;

@@ -15,7 +15,7 @@ would be refused, or if a module that is live already cannot read a journal.
 With --data, no host is needed: this command reads a restored backup, or the data directory of a stopped node, and leaves it as \
 it is.
 
-JSON: {journals, events, complete, unreadable_count, unreadable: [{journal, id, seq, event_type, reason}], notes}
+JSON: {journals, events, complete, unreadable_count, unreadable: [{journal, id, seq, event_type, reason}], notes, warnings}
 
 Examples:
   stead verify cart.wasm
