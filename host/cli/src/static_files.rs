@@ -1,9 +1,11 @@
 //! Packs the static folder of a project into a section of its module.
 
+mod listeners;
 mod private;
 mod script_tokens;
 mod server_files;
 mod server_signs;
+mod wrangler;
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
@@ -43,7 +45,7 @@ fn pack(project: &Path, declared: &StaticSection, out: &Path) -> anyhow::Result<
     );
     let mut private = PrivateFiles::default();
     let mut listing = walk(&root, &mut private)?;
-    private.remove_from(&root, &mut listing)?;
+    private.remove_from(project, &root, &mut listing)?;
     let warnings = private.into_warnings();
     if listing.is_empty() {
         let reasons: String = warnings.iter().flat_map(|line| ["\n  ", line.as_str()]).collect();

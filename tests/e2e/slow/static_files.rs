@@ -332,6 +332,42 @@ async fn a_server_in_an_unknown_layout_is_left_out_unless_a_page_names_it() {
 }
 
 #[tokio::test]
+async fn a_worker_in_the_syntax_of_a_service_worker_is_left_out_or_has_a_warning() {
+    let site = Site::new("");
+    let listener = "(()=>{addEventListener('fetch',answer)})();";
+    for file in ["worker.js", "second.js", "edge.js", "service-worker.js"] {
+        site.write(&format!("dist/{file}"), listener);
+    }
+    site.write("wrangler.toml", "main = 'dist/worker.js'");
+    site.write("dist/wrangler.jsonc", r#"{ /* the entry */ "main": "./second.js", }"#);
+    site.write("dist/cron.js", "addEventListener('scheduled', run)");
+    site.write("dist/offline.js", format!("{listener} oninstall = () => keep(['edge.js'])"));
+    site.write("dist/start.js", "navigator.serviceWorker.register('/app/service-worker.js?v=2')");
+    let said = stead(&["build", "--no-check", site.dir()]).await.ok().stderr;
+    for file in ["worker.js", "second.js", "cron.js"] {
+        assert!(said.contains(&format!("{file:?} is left out")), "{file}: {said}");
+    }
+    assert!(said.contains("edge.js\" is published, but may be"), "{said}");
+    assert!(!said.contains("service-worker.js") && !said.contains("offline.js"), "{said}");
+}
+
+#[tokio::test]
+async fn the_json_of_a_deploy_has_the_warnings_of_its_build() {
+    let site = Site::new("");
+    let builder = "node_modules/@stead/sdk/bin/build.js";
+    let code = fs::read_to_string(site.path(builder)).expect("a builder");
+    site.write(builder, format!("{code} console.error('warning: of the builder');"));
+    site.write("dist/.env", "");
+    let host = Host::start().await;
+    for command in ["verify", "deploy"] {
+        let printed = host.stead(&[command, site.dir(), "--format", "json"]).await.ok().stdout;
+        let result: serde_json::Value = serde_json::from_str(&printed).expect("JSON");
+        assert_eq!(result["warnings"][0], "of the builder", "{result}");
+        assert!(result["warnings"].to_string().contains(".env"), "{result}");
+    }
+}
+
+#[tokio::test]
 async fn an_application_describes_itself_in_place_of_the_host() {
     let site = Site::new("");
     site.write("dist/openapi.json", "{}");

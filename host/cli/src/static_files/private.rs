@@ -9,8 +9,8 @@ use std::path::Path;
 
 use anyhow::Context as _;
 
-use super::FolderListing;
 use super::server_files::ServerFiles;
+use super::{FolderListing, wrangler};
 use stead_registry::limits::STATIC_BYTES_MAX;
 use stead_registry::static_folder::ForeignFile;
 
@@ -35,14 +35,21 @@ impl PrivateFiles {
         self.reasons.insert(path, reason);
     }
 
-    pub fn remove_from(&mut self, root: &Path, listing: &mut FolderListing) -> anyhow::Result<()> {
+    pub fn remove_from(
+        &mut self,
+        project: &Path,
+        root: &Path,
+        listing: &mut FolderListing,
+    ) -> anyhow::Result<()> {
         let patterns = self.read_patterns(root)?;
         for (path, (place, _)) in listing.iter() {
             if let Some(folder) = server_folder(root, path, place) {
                 self.reasons.insert(folder.to_owned(), ForeignFile::ServerCode.reason());
             }
         }
-        let server = ServerFiles::find(listing, |path| self.judge(path, &patterns).is_some());
+        let workers = wrangler::entries(project, root);
+        let server =
+            ServerFiles::find(listing, &workers, |path| self.judge(path, &patterns).is_some());
         self.warnings.extend(server.warnings);
         for path in server.private {
             let reason = "it seems to belong to another host's server; if visitors need it, name it in a page of the folder";

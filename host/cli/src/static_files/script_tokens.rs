@@ -38,6 +38,11 @@ pub fn tokens(mut rest: &str) -> Vec<ScriptToken<'_>> {
     }
 }
 
+/// The first tokens. Texts beyond the end are empty.
+pub fn texts<'a, const N: usize>(tokens: &[ScriptToken<'a>]) -> [&'a str; N] {
+    std::array::from_fn(|at| tokens.get(at).map_or("", |token| token.text))
+}
+
 fn skip_blanks(mut rest: &str) -> &str {
     loop {
         rest = rest.trim_start();

@@ -4,8 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::PathBuf;
 
 use super::FolderListing;
+use super::listeners::{self, ListenerSide};
+use super::script_tokens::tokens;
 use super::server_signs::{is_script, is_server_code, relative_imports};
 use stead_registry::static_folder;
 
@@ -18,12 +21,17 @@ pub struct ServerFiles {
 }
 
 impl ServerFiles {
-    /// `is_private` tells the files that are left out for other reasons.
-    pub fn find(listing: &FolderListing, is_private: impl Fn(&str) -> bool) -> Self {
+    /// `workers` are the places of known entries. `is_private` tells the files that are left out for other reasons.
+    pub fn find(
+        listing: &FolderListing,
+        workers: &[PathBuf],
+        is_private: impl Fn(&str) -> bool,
+    ) -> Self {
         let texts = read_texts(listing);
         let mut entries = Vec::new();
         for (&path, text) in &texts {
-            if is_server_code(&ending(path), text) {
+            let (place, _) = &listing[path];
+            if workers.contains(place) || is_server_code(&ending(path), text) {
                 entries.push(path);
             }
         }
@@ -32,13 +40,15 @@ impl ServerFiles {
         let mut warnings = Vec::new();
         let mut public: Vec<&str> = texts.keys().copied().collect();
         public.retain(|path| !suspects.contains(path) && !is_private(path));
+        let mut published = Vec::new();
         while let Some(page) = public.pop() {
             let kind = ending(page);
             if !is_script(&kind) && !matches!(kind.as_str(), "html" | "htm") {
                 continue;
             }
+            published.push(page);
             suspects.retain(|&path| {
-                if !texts[page].contains(seen_from(page, path)) {
+                if !has_name(&texts[page], seen_from(page, path)) {
                     return true;
                 }
                 if entries.contains(&path) {
@@ -47,6 +57,14 @@ impl ServerFiles {
                 public.push(path);
                 false
             });
+        }
+        for &path in &published {
+            let is_doubtful = is_script(&ending(path))
+                && !entries.contains(&path)
+                && listeners::side(&tokens(&texts[path])) == Some(ListenerSide::Either);
+            if is_doubtful && !published.iter().any(|&page| registers(page, &texts[page], path)) {
+                warnings.push(format!("the static folder's {path:?} is published, but may be a server's code, because it answers requests and no page registers it as a service worker; if it is private, list it and its imports and source map in .assetsignore"));
+            }
         }
         Self { private: suspects.into_iter().map(str::to_owned).collect(), warnings }
     }
@@ -101,6 +119,29 @@ fn resolve(importer: &str, import: &str) -> String {
         }
     }
     names.join("/")
+}
+
+/// A text with `service-worker.js` does not name `worker.js`.
+fn has_name(text: &str, name: &str) -> bool {
+    text.match_indices(name).any(|(at, _)| !text[..at].ends_with(['-', '_']))
+}
+
+/// Whether `page` gives the script to browsers. This ends a warning, so a mere mention is not enough: a service
+/// worker's list of files to cache has every script of the folder.
+fn registers(page: &str, text: &str, script: &str) -> bool {
+    if page == script || (is_script(&ending(page)) && !text.contains("serviceWorker")) {
+        return false;
+    }
+    let from_root = format!("/{script}");
+    let from_page = seen_from(page, script);
+    text.split(['"', '\'', '`', '?', '}']).any(|link| {
+        if link.starts_with('/') {
+            // The folder may be served below a prefix.
+            link.ends_with(&from_root)
+        } else {
+            link.trim_start_matches(['.', '/']) == from_page
+        }
+    })
 }
 
 /// The end of `path` that every link from `page` has.

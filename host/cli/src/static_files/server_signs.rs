@@ -3,12 +3,13 @@
 //! A library for both servers and browsers asks where it runs before it uses a server's modules. So only the top
 //! level of a script counts.
 
-use super::script_tokens::{ScriptToken, tokens};
+use super::listeners::{self, ListenerSide};
+use super::script_tokens::{ScriptToken, texts, tokens};
 
-const SCHEMES: &[&str] = &["bun:", "cloudflare:", "jsr:", "node:", "npm:"];
+const SCHEMES: &[&str] = &["bun:", "cloudflare:", "fastly:", "jsr:", "node:", "npm:"];
 const SERVER_MODULES: &str = "child_process fs http http2 https net tls dotenv express fastify koa \
     firebase-admin firebase-functions mongodb mongoose mysql mysql2 nodemailer pg next/server \
-    @azure/functions @hono/node-server @netlify/functions @prisma/client @vercel/node";
+    @azure/functions @fastly/expressly @hono/node-server @netlify/functions @prisma/client @vercel/node";
 const HANDLER_NAMES: &[&str] = &["GET", "POST", "PUT", "PATCH", "DELETE", "handler"];
 const PYTHON_SERVERS: &[&str] = &["django", "fastapi", "flask", "quart", "starlette", "workers"];
 
@@ -52,7 +53,9 @@ fn imports_python_server(line: &str) -> bool {
 
 fn is_server_script(tokens: &[ScriptToken<'_>]) -> bool {
     let mut top_level = (0..tokens.len()).filter(|&at| tokens[at].depth == 0);
-    top_level.any(|at| begins_with_sign(&tokens[at..])) || exports_worker(tokens)
+    top_level.any(|at| begins_with_sign(&tokens[at..]))
+        || exports_worker(tokens)
+        || listeners::side(tokens) == Some(ListenerSide::Server)
 }
 
 fn begins_with_sign(tokens: &[ScriptToken<'_>]) -> bool {
@@ -103,11 +106,6 @@ fn has_fetch(object: &[ScriptToken<'_>]) -> bool {
     inside.any(|pair| pair[1].depth == 1 && matches!(texts(pair), ["{" | "," | "async", "fetch"]))
 }
 
-/// The first tokens. Texts beyond the end are empty.
-fn texts<'a, const N: usize>(tokens: &[ScriptToken<'a>]) -> [&'a str; N] {
-    std::array::from_fn(|at| tokens.get(at).map_or("", |token| token.text))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -125,6 +123,7 @@ mod tests {
             ("js", "module.exports = (req, res) => {}"),
             ("ts", "export async function POST(request: Request) {}"),
             ("ts", "Deno.serve(() => new Response())"),
+            ("js", "import { env } from 'fastly:env'"),
             ("bak", "\n<?php $key = 1;"),
             ("py", "import os\r\nfrom flask import Flask"),
         ] {
