@@ -4,7 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use crate::topic::decode;
@@ -29,15 +29,24 @@ pub struct FalseValue {
     pub cause: &'static str,
 }
 
-/// Returns the first field for each cause.
-pub fn find(input: &MessageDescriptor, message: &TopicMessage) -> Vec<FalseValue> {
+/// Returns the first field for each cause. `payload` is the request that was made of the message.
+pub fn find(input: &MessageDescriptor, message: &TopicMessage, payload: &[u8]) -> Vec<FalseValue> {
     let mut found = Vec::new();
     let mentions = |mark: &str| memchr::memmem::find(&message.data, mark.as_bytes()).is_some();
     let marks = [CONNECT_DECIMAL, VARIABLE_DECIMAL, PLACEHOLDERS[0], "=\""];
     if input.package_name() == "google.protobuf" || !marks.into_iter().any(mentions) {
         return found;
     }
-    let Some(text) = decode::json(message) else { return found };
+    let Some(text) = decode::json(message) else {
+        // Protobuf has a type for bytes, so its Decimals are not in base64.
+        if mentions(PLACEHOLDERS[0])
+            && let Ok(row) = DynamicMessage::decode(input.clone(), payload)
+            && let Some(field) = field_with_placeholder(&row)
+        {
+            found.push(FalseValue { field, cause: UNAVAILABLE });
+        }
+        return found;
+    };
     // The parser limits the depth of the recursion below.
     let Ok(data) = serde_json::from_str::<Value>(&text) else { return found };
     if framing::connect_payload(&text).is_none() {
@@ -51,6 +60,30 @@ pub fn find(input: &MessageDescriptor, message: &TopicMessage) -> Vec<FalseValue
         None => in_row(input, &schema, &data["payload"], &mut found),
     }
     found
+}
+
+/// The decoder limits the depth of this recursion.
+fn field_with_placeholder(row: &DynamicMessage) -> Option<FieldDescriptor> {
+    row.fields().find_map(|(field, value)| placeholder_in(&field, value))
+}
+
+fn placeholder_in(
+    field: &FieldDescriptor,
+    value: &prost_reflect::Value,
+) -> Option<FieldDescriptor> {
+    use prost_reflect::Value as Decoded;
+    match value {
+        Decoded::String(text) if text == PLACEHOLDERS[0] => Some(field.clone()),
+        Decoded::Bytes(bytes) if bytes == PLACEHOLDERS[0].as_bytes() => Some(field.clone()),
+        Decoded::List(items) => items.iter().find_map(|item| placeholder_in(field, item)),
+        Decoded::Map(members) => members.values().find_map(|member| placeholder_in(field, member)),
+        Decoded::Message(row) => {
+            let inner = field_with_placeholder(row)?;
+            let is_wrapped = inner.parent_message().package_name() == "google.protobuf";
+            Some(if is_wrapped { field.clone() } else { inner })
+        }
+        _ => None,
+    }
 }
 
 fn field_named(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {

@@ -316,7 +316,8 @@ impl<'a> MessageLanes<'a> {
         for doubt in found.iter().chain(doubts) {
             self.warn(doubt, &request, doubt);
         }
-        for value in false_values::find(&request.method.descriptor.input(), &message.content) {
+        let input = request.method.descriptor.input();
+        for value in false_values::find(&input, &message.content, &request.payload) {
             let reason = format!("the field {} {}", value.field.full_name(), value.cause);
             self.warn(value.cause, &request, &reason);
         }

@@ -203,8 +203,21 @@ async fn decimals_in_base64_and_placeholders_are_found_in_the_fields_that_get_th
         let text: &'static str = data.to_string().leak();
         let row = received(KeyReading::Unwrapped, "a", Some(text));
         let request = subscribers.request(&row).unwrap().unwrap();
-        let found = false_values::find(&request.method.descriptor.input(), &row.content);
+        let found =
+            false_values::find(&request.method.descriptor.input(), &row.content, &request.payload);
         assert_eq!(found.first().map(|value| value.field.name()), wanted, "{data}");
+    }
+    for (protobuf, wanted) in [
+        ("\x1a\x1c__debezium_unavailable_value", Some("text")),
+        ("\x22\x1c__debezium_unavailable_value", Some("raw")),
+        ("\x2a\x1e\x0a\x1c__debezium_unavailable_value", Some("value")),
+        ("\x1a\x1d__debezium_unavailable_value?", None),
+    ] {
+        let row = received(KeyReading::Unwrapped, "a", Some(protobuf));
+        let request = subscribers.request(&row).unwrap().unwrap();
+        let found =
+            false_values::find(&request.method.descriptor.input(), &row.content, &request.payload);
+        assert_eq!(found.first().map(|value| value.field.name()), wanted, "{protobuf:?}");
     }
 }
 
