@@ -267,8 +267,11 @@ impl Twin<'_> {
 
     /// Compares the states, if the module has state checks. None if there is no time or no trail for it.
     fn sample(&mut self) -> Option<Option<String>> {
-        let trail =
-            self.live.trail().filter(|_| self.has_state_checks() && self.has_time())?.clone();
+        let trail = self.live.trail()?;
+        if !self.has_state_checks() || !self.has_time() {
+            return None;
+        }
+        let trail = trail.clone();
         let start = clock::now();
         let fields = if trail.is_shortened { None } else { self.live_fields() };
         let checked = match fields {
