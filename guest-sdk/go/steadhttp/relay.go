@@ -15,11 +15,11 @@ type failedSource struct {
 	wasRelayed bool
 }
 
-// watchSource tells the response of an HTTP handler if this body of another server fails.
+// watchSource tells the response of an HTTP handler if this body of another server fails. Other actions get a warning.
 func watchSource(turn *core.Turn, host string, source *body) *body {
 	w, isHandler := turn.Value(responseKey{}).(*response)
 	if !isHandler {
-		return source
+		return warnOfFailure(turn, host, source)
 	}
 	next := source.next
 	writtenBefore := w.bodyBytes
@@ -29,6 +29,19 @@ func watchSource(turn *core.Turn, host string, source *body) *body {
 		arrived += len(piece)
 		if err != nil && err != io.EOF && (w.failed == nil || !w.failed.wasRelayed) {
 			w.failed = &failedSource{host: host, wasRelayed: arrived > 0 && w.bodyBytes-writtenBefore >= arrived}
+		}
+		return piece, err
+	}
+	return source
+}
+
+// Turn.Watch cannot tell whether the handler drops the error of a body, because net/http or a decoder may read it.
+func warnOfFailure(turn *core.Turn, host string, source *body) *body {
+	next := source.next
+	source.next = func() ([]byte, error) {
+		piece, err := next()
+		if err != nil && err != io.EOF && stead.CodeOf(err) != stead.Canceled {
+			turn.Host.Warn("a body from " + host + " failed with the code " + stead.CodeOf(err).String())
 		}
 		return piece, err
 	}

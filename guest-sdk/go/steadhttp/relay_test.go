@@ -1,6 +1,7 @@
 package steadhttp
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -56,6 +57,17 @@ func TestAFailedBodyNeverEndsAResponseInSilence(t *testing.T) {
 		})
 		if isComplete != want.isComplete || warnings != want.warnings {
 			t.Errorf("got %v with %d warnings, want %+v", isComplete, warnings, want)
+		}
+	}
+}
+
+func TestAFailedBodyOfAnActionHasAWarningUnlessItWasCancelled(t *testing.T) {
+	for end, want := range map[error]int{io.EOF: 0, context.Canceled: 0, stead.Reject(stead.Unavailable, "cut"): 1} {
+		host := &warningCounter{}
+		turn := &core.Turn{Context: t.Context(), Host: host}
+		io.ReadAll(watchSource(turn, "source", &body{next: func() ([]byte, error) { return nil, end }}))
+		if host.count != want {
+			t.Errorf("%v: got %d warnings, want %d", end, host.count, want)
 		}
 	}
 }
