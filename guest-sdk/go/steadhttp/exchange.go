@@ -36,6 +36,7 @@ func serve(handler http.Handler, turn *core.Turn) (result error) {
 		}
 	}()
 	w := &response{turn: turn, header: http.Header{}}
+	w.watchUpload(request)
 	turn.Context = context.WithValue(turn.Context, responseKey{}, w)
 	// Only under a server does httputil.ReverseProxy abort a response whose source has failed.
 	handler.ServeHTTP(w, request.WithContext(context.WithValue(turn, http.ServerContextKey, &http.Server{})))
@@ -133,8 +134,9 @@ type response struct {
 	buffer      []byte
 	err         error
 	// The bytes that the handler has written so far.
-	bodyBytes int
-	failed    *failedSource
+	bodyBytes       int
+	failed          *failedSource
+	hasUploadFailed bool
 }
 
 func (w *response) Header() http.Header { return w.header }

@@ -19,7 +19,13 @@ type failedSource struct {
 func watchSource(turn *core.Turn, host string, source *body) *body {
 	w, isHandler := turn.Value(responseKey{}).(*response)
 	if !isHandler {
-		return warnOfFailure(turn, host, source)
+		// Turn.Watch cannot tell whether the action drops the error, because net/http or a decoder may read it.
+		source.onFailure(func(err error) {
+			if code := stead.CodeOf(err); code != stead.Canceled {
+				turn.Host.Warn("a body from " + host + " failed with the code " + code.String())
+			}
+		})
+		return source
 	}
 	next := source.next
 	writtenBefore := w.bodyBytes
@@ -35,21 +41,29 @@ func watchSource(turn *core.Turn, host string, source *body) *body {
 	return source
 }
 
-// Turn.Watch cannot tell whether the handler drops the error of a body, because net/http or a decoder may read it.
-func warnOfFailure(turn *core.Turn, host string, source *body) *body {
-	next := source.next
-	source.next = func() ([]byte, error) {
+// watchUpload notices if the request's own body fails, because the handler may then store a part for the whole.
+func (w *response) watchUpload(request *http.Request) {
+	if upload, is := request.Body.(*body); is && upload.next != nil {
+		upload.onFailure(func(error) { w.hasUploadFailed = true })
+	}
+}
+
+func (b *body) onFailure(report func(error)) {
+	next := b.next
+	b.next = func() ([]byte, error) {
 		piece, err := next()
-		if err != nil && err != io.EOF && stead.CodeOf(err) != stead.Canceled {
-			turn.Host.Warn("a body from " + host + " failed with the code " + stead.CodeOf(err).String())
+		if err != nil && err != io.EOF {
+			report(err)
 		}
 		return piece, err
 	}
-	return source
 }
 
 // checkSources returns an error if the response must not end as usual.
 func (w *response) checkSources() error {
+	if w.hasUploadFailed && w.status < http.StatusBadRequest {
+		w.turn.Host.Warn("the request's body failed, but the handler responds with success; check the error of the read")
+	}
 	if w.failed == nil || w.status >= http.StatusBadRequest {
 		return nil
 	}

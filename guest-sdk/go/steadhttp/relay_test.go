@@ -72,6 +72,20 @@ func TestAFailedBodyOfAnActionHasAWarningUnlessItWasCancelled(t *testing.T) {
 	}
 }
 
+func TestASuccessAfterAFailedUploadHasAWarning(t *testing.T) {
+	for status, want := range map[int]int{http.StatusOK: 1, http.StatusBadRequest: 0} {
+		_, warnings := get(t, func(w http.ResponseWriter, r *http.Request) {
+			r.Body = &body{next: func() ([]byte, error) { return nil, context.Canceled }}
+			w.(*response).watchUpload(r)
+			io.ReadAll(r.Body)
+			w.WriteHeader(status)
+		})
+		if warnings != want {
+			t.Errorf("status %d: got %d warnings, want %d", status, warnings, want)
+		}
+	}
+}
+
 func TestAReverseProxyAbortsWhenItsSourceFails(t *testing.T) {
 	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "100")
