@@ -11,6 +11,7 @@ mod bulk;
 pub mod canary;
 mod cart;
 mod cli;
+mod closed_pipes;
 pub mod connections;
 pub mod consumers;
 mod crash;

@@ -24,6 +24,8 @@ use stead_common::{Code, text_file};
 const KEY: &str = "idempotency-key";
 const STDIN: &str = "-";
 const NO_METHOD: &str = "name a method, as in shop.ShoppingCart/AddItem";
+const UNREAD_STREAM: &str =
+    "stdout takes no more output, but the call goes on until its stream ends; Ctrl-C cancels it";
 /// One byte of flags and four of length before each message of a Connect stream.
 const PREFIX_BYTES: usize = 5;
 const STREAM_ENDS: u8 = 2;
@@ -164,6 +166,7 @@ impl MethodCall<'_> {
         out: &Printer,
     ) -> Result<(), Failed> {
         let mut unread = BytesMut::new();
+        let mut has_warned = false;
         let mut body = response.into_body();
         while let Some(piece) = self.piece(&mut body).await? {
             unread.extend_from_slice(&piece);
@@ -179,6 +182,11 @@ impl MethodCall<'_> {
                 }
                 if flags != STREAM_ENDS {
                     out.answer(&text);
+                }
+                // Leaving could stop an action halfway, and hide its failure.
+                if out.has_lost_its_reader() && !has_warned {
+                    out.warn(UNREAD_STREAM);
+                    has_warned = true;
                 }
             }
         }

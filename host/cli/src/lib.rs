@@ -62,6 +62,7 @@ mod wasi_handler;
 mod workflows;
 
 use std::future::Future;
+use std::io::Write;
 use std::pin::Pin;
 use std::process::ExitCode;
 
@@ -134,7 +135,7 @@ fn exit(error: &clap::Error, arguments: &[std::ffi::OsString]) -> ! {
     if masked == text || !error.use_stderr() {
         error.exit();
     }
-    eprint!("{masked}");
+    let _ = write!(std::io::stderr(), "{masked}");
     std::process::exit(error.exit_code())
 }
 

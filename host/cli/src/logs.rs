@@ -33,6 +33,9 @@ pub async fn run(args: LogsArgs, out: &Printer) -> Result<(), Failed> {
         } else {
             out.warn(&entry.notice);
         }
+        if out.has_lost_its_reader() {
+            return Ok(());
+        }
     }
     if args.follow {
         return Err(Failed::unreachable("the host is stopping, so there is nothing more to show"));
