@@ -31,6 +31,8 @@ mod encoding;
 #[cfg(not(target_arch = "wasm32"))]
 pub(crate) mod fake;
 mod host;
+mod keys;
+mod search;
 mod values;
 
 pub use collections::{GrowSet, Map, Set};

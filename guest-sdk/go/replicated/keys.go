@@ -116,8 +116,19 @@ func hasOneEncoding[T any]() bool {
 	return kind != reflect.Pointer && kind != reflect.Float32 && kind != reflect.Float64
 }
 
-// hasSeveralOrders reports whether a message has a map with several entries, or a oneof that spans another field.
+// hasSeveralOrders reports whether a message has a map with several entries, a oneof that spans another field, or
+// fields that are not declared in the order of their numbers. TypeScript stored those as they are declared.
 func hasSeveralOrders(message protoreflect.Message) bool {
+	fields := message.Descriptor().Fields()
+	var last protoreflect.FieldNumber
+	for index := range fields.Len() {
+		if field := fields.Get(index); message.Has(field) {
+			if rank(field) < last {
+				return true
+			}
+			last = rank(field)
+		}
+	}
 	for field, value := range message.Range {
 		if field.IsMap() && value.Map().Len() > 1 || slices.ContainsFunc(messagesIn(field, value), hasSeveralOrders) {
 			return true

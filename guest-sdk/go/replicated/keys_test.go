@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/structpb"
 
@@ -85,6 +87,8 @@ func TestTheKeysOfOlderSDKsAreFound(t *testing.T) {
 	isFound(t, math.Copysign(0, -1), "\x09\x00\x00\x00\x00\x00\x00\x00\x80")
 	isFound(t, bothEntries(), entryB+entryA)
 	isFound(t, bothEntries(), "\x0a\x05\x0a\x01b\x12\x00"+"\x0a\x05\x0a\x01a\x12\x00")
+	// The field 3 is declared before the field 2.
+	isFound(t, &descriptorpb.FieldDescriptorProto{Number: proto.Int32(1), Extendee: proto.String("a")}, "\x18\x01\x12\x01a")
 	nested, _ := structpb.NewValue(map[string]any{"a": true, "b": true})
 	isFound(t, nested, "\x2a\x12"+"\x0a\x07\x0a\x01b\x12\x02\x20\x01"+"\x0a\x07\x0a\x01a\x12\x02\x20\x01")
 }

@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 use prost::Message;
 
 use super::host::{self, changed};
+use super::keys::Keys;
 use super::{FieldTypes, Place, Replicated, encoding};
 
 /// So many keys or elements are read at once.
@@ -28,16 +29,16 @@ impl<T: 'static> Replicated for Set<T> {
 impl<T: Message + Default + 'static> Set<T> {
     /// Returns whether the element is new.
     pub fn insert(&self, element: impl Into<T>) -> bool {
-        changed(host::set_insert(self.0.keys(), &encoding::encode(&element.into())))
+        changed(host::set_insert(self.0.keys(), &Keys::Set(&self.0).find::<T>(&element.into())))
     }
 
     /// Returns whether the element was there.
     pub fn remove(&self, element: impl Into<T>) -> bool {
-        changed(host::set_remove(self.0.keys(), &encoding::encode(&element.into())))
+        Keys::Set(&self.0).remove::<T>(&element.into())
     }
 
     pub fn contains(&self, element: impl Into<T>) -> bool {
-        host::set_contains(self.0.keys(), &encoding::encode(&element.into()))
+        Keys::Set(&self.0).contains::<T>(&element.into())
     }
 
     pub fn clear(&self) {
@@ -77,7 +78,7 @@ impl<T: 'static> Replicated for GrowSet<T> {
 impl<T: Message + Default + 'static> GrowSet<T> {
     /// Returns whether the element is new.
     pub fn insert(&self, element: impl Into<T>) -> bool {
-        changed(host::set_add(self.0.0.keys(), &encoding::encode(&element.into())))
+        changed(host::set_add(self.0.0.keys(), &Keys::Set(&self.0.0).find::<T>(&element.into())))
     }
 
     pub fn contains(&self, element: impl Into<T>) -> bool {
@@ -120,16 +121,16 @@ impl<K: 'static, R: Replicated> Replicated for Map<K, R> {
 impl<K: Message + Default + 'static, R: Replicated> Map<K, R> {
     /// The data at this key, to read and to change: empty if the key is not there.
     pub fn at(&self, key: impl Into<K>) -> R {
-        R::of(self.0.inside(encoding::encode(&key.into())))
+        R::of(self.0.inside(Keys::Map(&self.0).find::<K>(&key.into())))
     }
 
     pub fn contains_key(&self, key: impl Into<K>) -> bool {
-        host::map_contains(self.0.keys(), &encoding::encode(&key.into()))
+        Keys::Map(&self.0).contains::<K>(&key.into())
     }
 
     /// Returns whether the key was there.
     pub fn remove(&self, key: impl Into<K>) -> bool {
-        changed(host::map_remove(self.0.keys(), &encoding::encode(&key.into())))
+        Keys::Map(&self.0).remove::<K>(&key.into())
     }
 
     pub fn clear(&self) {

@@ -89,6 +89,7 @@ test("the rpc Apply of an event-sourced entity is handled by apply_", () => {
 test("equal messages are one element, and an element that is stored in another order is still found", () => {
   const struct = (...keys: string[]) => ({ fields: new Map(keys.map((key) => [key, {}])) });
   const { encode } = keyEncodingOf<Struct>(Struct);
-  expect(encode(struct("b", "a"), () => false)).toEqual(encode(struct("a", "b"), () => false));
-  expect(encode(struct("b", "a"), () => true)).toEqual(Struct.encode(struct("b", "a")));
+  const stored = (isStored: boolean) => () => ({ has: () => isStored, next: () => undefined });
+  expect(encode(struct("b", "a"), stored(false))).toEqual(encode(struct("a", "b"), stored(false)));
+  expect(encode(struct("b", "a"), stored(true))).toEqual(Struct.encode(struct("b", "a")));
 });

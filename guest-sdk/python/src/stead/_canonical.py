@@ -11,13 +11,16 @@ from stead.message import Field, Message, decode, encode
 
 def canonical(kind: type[Message], data: bytes) -> bytes:
     """Converts any encoding of a message."""
-    return data if _has_one_encoding(kind) else _encoded(decode(kind, data))
+    return data if has_one_encoding(kind) else _encoded(decode(kind, data))
 
 
 @cache
-def _has_one_encoding(kind: type[Message]) -> bool:
+def has_one_encoding(kind: type[Message]) -> bool:
     kinds = [kind]
     for each in kinds:
+        # TypeScript encodes fields in the order of their declaration.
+        if list(each.__slots__) != [field.attribute for field in each.__fields__]:
+            return False
         for field in each.__fields__:
             if field.key is not None or field.oneof is not None or field.kind in ("float", "double"):
                 return False

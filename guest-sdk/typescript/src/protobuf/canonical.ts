@@ -12,19 +12,21 @@ const ORDERED = new WeakMap<MessageType, MessageType>();
 
 /** Converts any encoding of a message to the canonical one. */
 export function canonical(type: MessageType): (bytes: Uint8Array) => Uint8Array {
-  if (hasOneEncoding(type, new Set())) return (bytes) => bytes;
+  if (hasOneEncoding(type)) return (bytes) => bytes;
   const target = ordered(type);
   prepare(target);
   return (bytes) => target.encode(normalised(type, type.decode(bytes) as Fields));
 }
 
-function hasOneEncoding(type: MessageType, seen: Set<MessageType>): boolean {
+export function hasOneEncoding(type: MessageType, seen = new Set<MessageType>()): boolean {
   if (seen.has(type)) return true;
   seen.add(type);
   const fields = declared(type);
   const sorted = inOrder(fields);
   return fields.every((field, at) => {
-    const [, , of, label] = field;
+    const [number, , of, label] = field;
+    // Python encodes the members of a oneof by their own numbers.
+    if (at > 0 && number < fields[at - 1]![0]) return false;
     return field === sorted[at] && label !== "map" && (typeof of === "string" ? of !== "float" && of !== "double" : hasOneEncoding(of, seen));
   });
 }

@@ -1,7 +1,7 @@
 // Sets and maps. They iterate in the order of the encoded elements and keys, so texts are sorted.
 
 import type { Init } from "../protobuf/types.js";
-import { type ElementOf, type ElementType, type KeyEncoding, keyEncodingOf, nameOf } from "./encoding.js";
+import { type ElementOf, type ElementType, type KeyEncoding, keyEncodingOf, nameOf, type StoredKeys } from "./encoding.js";
 import { placed, Replicated, type Shape } from "./place.js";
 
 /** So many keys or elements are read at once. */
@@ -49,7 +49,12 @@ export class GrowSet<T> extends Replicated implements Iterable<T> {
   }
 
   protected encoded(element: Init<T>): Uint8Array {
-    return this.encoding.encode(element, (bytes) => this.data.setContains(this.place, bytes));
+    return this.encoding.encode(element, () => this.stored());
+  }
+
+  protected stored(): StoredKeys {
+    const { data, place } = this;
+    return { has: (bytes) => data.setContains(place, bytes), next: (after) => data.setElements(place, after, 1)[0] };
   }
 }
 
@@ -60,7 +65,7 @@ export class ReplicatedSet<T> extends GrowSet<T> {
 
   /** Returns whether the element was there. */
   delete(element: Init<T>): boolean {
-    return this.change((data, place) => data.setRemove(place, this.encoded(element)));
+    return this.change((data, place) => this.encoding.remove(element, () => this.stored(), (bytes) => data.setRemove(place, bytes)));
   }
 
   clear(): void {
@@ -92,7 +97,7 @@ export class ReplicatedMap<K, S extends Shape> extends Replicated implements Ite
 
   /** Returns whether the key was there. */
   delete(key: Init<K>): boolean {
-    return this.change((data, place) => data.mapRemove(place, this.encoded(key)));
+    return this.change((data, place) => this.encoding.remove(key, () => this.stored(), (bytes) => data.mapRemove(place, bytes)));
   }
 
   clear(): void {
@@ -112,7 +117,12 @@ export class ReplicatedMap<K, S extends Shape> extends Replicated implements Ite
   }
 
   private encoded(key: Init<K>): Uint8Array {
-    return this.encoding.encode(key, (bytes) => this.data.mapContains(this.place, bytes));
+    return this.encoding.encode(key, () => this.stored());
+  }
+
+  private stored(): StoredKeys {
+    const { data, place } = this;
+    return { has: (bytes) => data.mapContains(place, bytes), next: (after) => data.mapKeys(place, after, 1)[0] };
   }
 
   private encodedKeys(): Iterable<Uint8Array> {

@@ -1,8 +1,9 @@
 // As in all SDKs, texts and bytes are stored as they are. A number or a boolean is field 1 of a message.
 
 import { message, prepare, textOf, utf8 } from "#codec";
-import { canonical } from "../protobuf/canonical.js";
+import { canonical, hasOneEncoding } from "../protobuf/canonical.js";
 import type { Init, MessageOf, MessageType } from "../protobuf/types.js";
+import { Search } from "./search.js";
 
 interface Scalars {
   string: string;
@@ -30,27 +31,49 @@ export interface Encoding<T> {
   decode(bytes: Uint8Array): T;
 }
 
+/** The stored elements of one set, or the keys of one map. */
+export interface StoredKeys {
+  has(bytes: Uint8Array): boolean;
+  next(after: Uint8Array | null): Uint8Array | undefined;
+}
+
 /** For the elements of a set and the keys of a map, which the host compares by their bytes. */
 export interface KeyEncoding<T> {
-  /** The same bytes for equal values, unless `isStored` finds those of an older SDK. */
-  encode(value: Init<T>, isStored: (bytes: Uint8Array) => boolean): Uint8Array;
+  /** The bytes of an equal value that is stored, or else the canonical ones. */
+  encode(value: Init<T>, stored: () => StoredKeys): Uint8Array;
+  /** Removes every encoding of a value, and returns whether there was one. */
+  remove(value: Init<T>, stored: () => StoredKeys, remove: (bytes: Uint8Array) => boolean): boolean;
   decode(bytes: Uint8Array): T;
 }
 
 export function keyEncodingOf<T>(type: ElementType): KeyEncoding<T> {
   const { encode, decode } = encodingOf(type);
-  const convert =
-    typeof type === "function" ? canonical(type) : type === "float" || type === "double" ? (bytes: Uint8Array) => encode(decode(bytes) + 0) : undefined;
-  if (!convert) return { encode: (value) => encode(value), decode };
+  const isPlain = typeof type === "function" ? hasOneEncoding(type) : type !== "float" && type !== "double";
+  if (isPlain) return { encode: (value) => encode(value), remove: (value, _stored, remove) => remove(encode(value)), decode };
+  const convert = typeof type === "function" ? canonical(type) : (bytes: Uint8Array) => encode(decode(bytes) + 0);
+  const equalKeys = (usual: Uint8Array, keys: StoredKeys): Uint8Array[] =>
+    new Search(usual).candidates((after) => keys.next(after)).filter((key) => key.length >= usual.length && isSame(convert(key), usual));
   return {
-    encode(value, isStored) {
+    encode(value, stored) {
+      const keys = stored();
       const given = encode(value);
-      const bytes = convert(given);
-      const isSame = bytes === given || (bytes.length === given.length && bytes.every((byte, at) => byte === given[at]));
-      return isSame || isStored(given) ? given : bytes;
+      if (keys.has(given)) return given;
+      const usual = convert(given);
+      if (keys.has(usual)) return usual;
+      return equalKeys(usual, keys)[0] ?? usual;
+    },
+    remove(value, stored, remove) {
+      const given = encode(value);
+      let existed = remove(given);
+      for (const key of equalKeys(convert(given), stored())) existed = remove(key) || existed;
+      return existed;
     },
     decode,
   };
+}
+
+function isSame(one: Uint8Array, other: Uint8Array): boolean {
+  return one.length === other.length && one.every((byte, at) => byte === other[at]);
 }
 
 function refuse(text: string): never {

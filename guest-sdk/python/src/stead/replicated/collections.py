@@ -7,7 +7,7 @@ from typing import Any, Generic, TypeVar
 
 from stead import _host
 from stead._contract import Place
-from stead.replicated.encoding import Encoding
+from stead.replicated.encoding import Encoding, ListKeys
 from stead.replicated.place import Data, Maker, maker
 from stead.replicated.values import Holder
 
@@ -19,7 +19,7 @@ D = TypeVar("D", bound=Data)
 PAGE = 1000
 
 
-def _pages(read: Callable[[Place, bytes | None, int], list[bytes]], place: Place) -> Iterator[bytes]:
+def _pages(read: ListKeys, place: Place) -> Iterator[bytes]:
     after = None
     while page := read(place, after, PAGE):
         yield from page
@@ -30,7 +30,8 @@ class GrowSet(Holder[T]):
     """A set from which nothing is removed. It costs less than a `Set` if the same elements are added again and again."""
 
     def _encoded(self, element: T) -> bytes:
-        return self._encoding.key(element, self._place, _host.current.data.set_contains)
+        data = _host.current.data
+        return self._encoding.key(element, self._place, data.set_contains, data.set_elements)
 
     def __len__(self) -> int:
         return _host.current.data.set_size(self._place)
@@ -54,7 +55,8 @@ class Set(GrowSet[T]):
 
     def discard(self, element: T) -> bool:
         """Returns whether the element was there."""
-        return _host.current.data.set_remove(self._place, self._encoded(element))
+        data = _host.current.data
+        return self._encoding.remove(element, self._place, data.set_remove, data.set_elements)
 
     def clear(self) -> None:
         _host.current.data.set_clear(self._place)
@@ -75,7 +77,8 @@ class Map(Data, Generic[K, D]):
         return lambda place: cls(place, encoding, make)
 
     def _encoded(self, key: K) -> bytes:
-        return self._encoding.key(key, self._place, _host.current.data.map_contains)
+        data = _host.current.data
+        return self._encoding.key(key, self._place, data.map_contains, data.map_keys)
 
     def __getitem__(self, key: K) -> D:
         """The data at this key, to read and to change. They are empty if the key is not there; the first write adds it."""
@@ -106,7 +109,8 @@ class Map(Data, Generic[K, D]):
 
     def discard(self, key: K) -> bool:
         """Returns whether the key was there."""
-        return _host.current.data.map_remove(self._place, self._encoded(key))
+        data = _host.current.data
+        return self._encoding.remove(key, self._place, data.map_remove, data.map_keys)
 
     def clear(self) -> None:
         _host.current.data.map_clear(self._place)

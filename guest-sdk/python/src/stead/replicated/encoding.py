@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, Generic, TypeVar, cast
 
-from stead._canonical import canonical
+from stead._canonical import canonical, has_one_encoding
 from stead._contract import Place
 from stead.message import Message, decode, encode
+from stead.replicated.search import Search
 from stead.wellknown import BoolValue, DoubleValue, Int64Value
 
 T = TypeVar("T")
+ListKeys = Callable[[Place, bytes | None, int], list[bytes]]
 
 WRAPPERS: dict[type, Any] = {bool: BoolValue, int: Int64Value, float: DoubleValue}
 
@@ -32,17 +34,37 @@ class Encoding(Generic[T]):
             return value
         return encode(value if isinstance(value, Message) else WRAPPERS[kind](value=value))
 
-    def key(self, value: T, place: Place, is_stored: Callable[[Place, bytes], bool]) -> bytes:
-        """For an element of a set or a key of a map, which the host compares by its bytes: the same for equal values,
-        unless `is_stored` finds those of an older SDK."""
+    def key(self, value: T, place: Place, is_stored: Callable[[Place, bytes], bool], read: ListKeys) -> bytes:
+        """For an element of a set or a key of a map, which the host compares by its bytes: those of an equal value
+        that is stored, or else the canonical ones."""
         given = self.encode(value)
-        if self._kind in (str, bytes):
+        kind = WRAPPERS.get(self._kind, self._kind)
+        if kind in (str, bytes) or has_one_encoding(kind) or is_stored(place, given):
             return given
-        data = canonical(WRAPPERS.get(self._kind, self._kind), given)
-        return given if data == given or is_stored(place, given) else data
+        usual = canonical(kind, given)
+        if usual != given and is_stored(place, usual):
+            return usual
+        return next(_equal_keys(kind, usual, place, read), usual)
+
+    def remove(self, value: T, place: Place, remove: Callable[[Place, bytes], bool], read: ListKeys) -> bool:
+        """Removes every encoding of a key, and returns whether there was one."""
+        given = self.encode(value)
+        kind = WRAPPERS.get(self._kind, self._kind)
+        existed = remove(place, given)
+        if kind in (str, bytes) or has_one_encoding(kind):
+            return existed
+        for key in _equal_keys(kind, canonical(kind, given), place, read):
+            existed |= remove(place, key)
+        return existed
 
     def decode(self, data: bytes) -> T:
         kind = self._kind
         if kind in (str, bytes):
             return cast(T, data.decode() if kind is str else data)
         return cast(T, decode(WRAPPERS[kind], data).value if kind in WRAPPERS else decode(kind, data))
+
+
+def _equal_keys(kind: type[Message], usual: bytes, place: Place, read: ListKeys) -> Iterator[bytes]:
+    for key in Search(usual).candidates(lambda after: read(place, after, 1)):
+        if len(key) >= len(usual) and canonical(kind, key) == usual:
+            yield key
