@@ -108,6 +108,24 @@ def test_a_search_skips_most_keys(data: Mock) -> None:
     assert sum(call.args[2] for call in data.set_elements.call_args_list) < 20
 
 
+def test_a_search_skips_numbers_that_begin_with_the_highest_byte(data: Mock) -> None:
+    for number in range(100):
+        view(Set[bytes]).add(encode(Key(middle=number * 128 + 127)))
+    assert Key(middle=5) not in view(Set[Key])
+    assert data.set_elements.call_count < 10
+
+
+def test_a_key_of_many_parts_is_found() -> None:
+    stored = encode(Key(counts={str(number): 1 for number in range(300)}))
+    view(Set[bytes]).add(stored)
+    assert equal_key(stored) in view(Set[Key])
+
+
+def test_an_unreadable_key_does_not_fail_a_search() -> None:
+    view(Set[bytes]).add(b"\x2a\x09\x18\1")
+    assert Key(inner=Key(middle=1)) not in view(Set[Key])
+
+
 def test_an_ordinary_key_takes_one_call(data: Mock) -> None:
     view(Set[Plain]).add(Plain(first=1, second=2))
     assert len(data.method_calls) == 1

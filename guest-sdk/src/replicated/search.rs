@@ -13,6 +13,10 @@ use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
 
 /// prost decodes no deeper message.
 const DEPTH_MAX: usize = 100;
+/// Each step copies the stored key. A key that needs more is a candidate, because decoding it costs less.
+const STEPS_MAX: usize = 256;
+/// Longer than any number. One in 128 large numbers begins with 0xff, and the search must skip those too.
+const PADDING: [u8; 16] = [0xff; 16];
 
 /// The parts of which every encoding of one key consists.
 pub(super) struct Search {
@@ -86,7 +90,12 @@ impl Search {
         };
         let mut is_candidate = false;
         let mut starts = BTreeSet::from([0usize]);
+        let mut steps = 0;
         while let Some(at) = starts.pop_first() {
+            steps += 1;
+            if steps > STEPS_MAX {
+                return (true, Some(stored.to_vec()));
+            }
             let rest = &stored[at..];
             is_candidate |= rest.is_empty();
             for &length in self.lengths.range(..=rest.len()) {
@@ -187,7 +196,8 @@ fn varint_end(data: &[u8], at: usize) -> usize {
 /// The host lists the keys after a given one, but the bound itself may be stored.
 fn shortly_before(mut bound: Vec<u8>) -> Vec<u8> {
     if let Some(last @ 1..) = bound.pop() {
-        bound.extend([last - 1, 0xff]);
+        bound.push(last - 1);
+        bound.extend(PADDING);
     }
     bound
 }

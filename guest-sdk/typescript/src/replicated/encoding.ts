@@ -51,8 +51,16 @@ export function keyEncodingOf<T>(type: ElementType): KeyEncoding<T> {
   const isPlain = typeof type === "function" ? hasOneEncoding(type) : type !== "float" && type !== "double";
   if (isPlain) return { encode: (value) => encode(value), remove: (value, _stored, remove) => remove(encode(value)), decode };
   const convert = typeof type === "function" ? canonical(type) : (bytes: Uint8Array) => encode(decode(bytes) + 0);
+  const isEqual = (key: Uint8Array, usual: Uint8Array): boolean => {
+    try {
+      return key.length >= usual.length && isSame(convert(key), usual);
+    } catch {
+      // An unreadable key must not fail the use of another one.
+      return false;
+    }
+  };
   const equalKeys = (usual: Uint8Array, keys: StoredKeys): Uint8Array[] =>
-    new Search(usual).candidates((after) => keys.next(after)).filter((key) => key.length >= usual.length && isSame(convert(key), usual));
+    new Search(usual).candidates((after) => keys.next(after)).filter((key) => isEqual(key, usual));
   return {
     encode(value, stored) {
       const keys = stored();

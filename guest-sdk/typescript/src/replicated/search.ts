@@ -4,6 +4,8 @@
 type Binary = string;
 
 const DEPTH_MAX = 100;
+const STEPS_MAX = 256;
+const PADDING_BYTES = 16;
 const VARINT = 0;
 const FIXED_64 = 1;
 const DELIMITED = 2;
@@ -64,6 +66,7 @@ export class Search {
     };
     const starts = new Set([0]);
     for (const at of starts) {
+      if (starts.size > STEPS_MAX) return { isCandidate: true, bound: stored };
       const rest = stored.slice(at);
       for (const length of this.lengths) {
         if (length <= rest.length && this.parts.has(rest.slice(0, length))) starts.add(at + length);
@@ -160,7 +163,7 @@ function firstGreater(sorted: Binary[], than: Binary): Binary | undefined {
 /** The host lists the keys after a given one, but the bound itself may be stored. */
 function shortlyBefore(bound: Binary): Binary {
   const last = bound.charCodeAt(bound.length - 1);
-  return bound.slice(0, -1) + (last > 0 ? String.fromCharCode(last - 1, 0xff) : "");
+  return bound.slice(0, -1) + (last > 0 ? String.fromCharCode(last - 1) + "\xff".repeat(PADDING_BYTES) : "");
 }
 
 function binaryOf(bytes: Uint8Array): Binary {

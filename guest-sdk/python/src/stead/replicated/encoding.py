@@ -7,7 +7,7 @@ from typing import Any, Generic, TypeVar, cast
 
 from stead._canonical import canonical, has_one_encoding
 from stead._contract import Place
-from stead.message import Message, decode, encode
+from stead.message import DecodeError, Message, decode, encode
 from stead.replicated.search import Search
 from stead.wellknown import BoolValue, DoubleValue, Int64Value
 
@@ -66,5 +66,10 @@ class Encoding(Generic[T]):
 
 def _equal_keys(kind: type[Message], usual: bytes, place: Place, read: ListKeys) -> Iterator[bytes]:
     for key in Search(usual).candidates(lambda after: read(place, after, 1)):
-        if len(key) >= len(usual) and canonical(kind, key) == usual:
+        try:
+            is_equal = len(key) >= len(usual) and canonical(kind, key) == usual
+        except DecodeError:
+            # An unreadable key must not fail the use of another one.
+            continue
+        if is_equal:
             yield key

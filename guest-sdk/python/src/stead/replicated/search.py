@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator
 from stead._codec import read_varint, skip
 
 DEPTH_MAX = 100
+STEPS_MAX = 256
+PADDING = b"\xff" * 16
 #: Older SDKs wrote the default key and value of a map's entry.
 DEFAULTS = [bytes([tag | wire]) + bytes(size) for tag in (8, 16) for wire, size in ((0, 1), (1, 8), (2, 1), (5, 4))]
 #: By wire type.
@@ -58,7 +60,11 @@ class Search:
         bounds: list[bytes] = []
         starts = {0}
         at = 0
+        steps = 0
         while starts:
+            steps += 1
+            if steps > STEPS_MAX:
+                return True, stored
             at = min(starts)
             starts.remove(at)
             rest = stored[at:]
@@ -114,4 +120,4 @@ def _fields(data: bytes) -> Iterator[bytes]:
 
 def _shortly_before(bound: bytes) -> bytes:
     """The host lists the keys after a given one, but the bound itself may be stored."""
-    return bound[:-1] + bytes([bound[-1] - 1, 0xFF]) if bound[-1] else bound[:-1]
+    return bound[:-1] + bytes([bound[-1] - 1]) + PADDING if bound[-1] else bound[:-1]
