@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { Duration } from "@stead/sdk";
-import { message } from "@stead/sdk/protobuf";
+import { message, type MessageType } from "@stead/sdk/protobuf";
 import { counter, map, set } from "@stead/sdk/replicated";
 import { expect, test, vi } from "vitest";
 import { host } from "../dist/host.js";
@@ -10,7 +10,7 @@ import { canonical } from "../dist/protobuf/canonical.js";
 import { placed, type Shape } from "../dist/replicated/place.js";
 import { FakeHost } from "../dist/testing/fakes.js";
 
-const Key: any = message("test.Key", () => [
+const Key: MessageType<object> = message("test.Key", () => [
   [1, "counts", "int32", "map", "string"],
   [2, "low", "int32", "oneof", "pick"],
   [4, "high", "int32", "oneof", "pick"],
