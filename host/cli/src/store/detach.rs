@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::args::StoreArgs;
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
-use crate::store::location::{StoreLocation, not_opened, pause_failed, require_database};
+use crate::store::location::{StoreLocation, not_opened, pause_failed};
 use crate::units::counted;
 use stead_journal::directory;
 use stead_journal::postgres::{ClusterHome, DETACHED, Detachment};
@@ -15,11 +15,14 @@ use stead_journal::sqlite::pause_file;
 
 pub const PAUSED: &str = "effects, timers and consumers are paused until `stead store resume`";
 
+/// A database cannot tell that it was restored, but every restore of a cluster runs `resume`.
+const ERASED_MAY_BE_BACK: &str = "if this database comes from a backup, it still has the entities that were erased \
+    since; unless you have done so, run `stead erasures apply FILE --store URL` before a node starts";
+
 pub async fn detach(args: StoreArgs, out: &Printer) -> Result<(), Failed> {
     let store = StoreLocation::of(args)?;
     match &store {
         StoreLocation::Directory(dir) => {
-            require_database(dir)?;
             let _no_node = directory::lock_to_read(dir).map_err(not_opened)?;
             id_file::remove(dir).map_err(not_opened)?;
             store.pause(DETACHED).await?;
@@ -49,13 +52,14 @@ pub async fn detach(args: StoreArgs, out: &Printer) -> Result<(), Failed> {
 pub async fn resume(args: StoreArgs, out: &Printer) -> Result<(), Failed> {
     let (was_paused, store) = match StoreLocation::of(args)? {
         StoreLocation::Directory(dir) => {
-            require_database(&dir)?;
             let removed = pause_file::remove(&dir).map_err(|error| pause_failed(&dir, &error))?;
             (removed, format!("the data directory {}", dir.display()))
         }
         StoreLocation::Database(url) => {
             let mut home = ClusterHome::connect(&url).await.map_err(not_opened)?;
-            (home.resume().await.map_err(not_opened)?, "the cluster's database".into())
+            let was_paused = home.resume().await.map_err(not_opened)?;
+            out.warn(ERASED_MAY_BE_BACK);
+            (was_paused, "the cluster's database".into())
         }
     };
     out.json(&json!({ "was_paused": was_paused }));

@@ -7,7 +7,7 @@ use serde_json::json;
 use stead_proto::admin::v1 as api;
 
 use crate::admin::{AdminApi, AdminConnection};
-use crate::args::{ErasuresApplyArgs, ErasuresCommand, ErasuresExportArgs};
+use crate::args::{AdminPort, ErasuresApplyArgs, ErasuresCommand, ErasuresExportArgs};
 use crate::failed::Failed;
 use crate::limits::{LIST_PAGE_MAX, SHARDS_DEFAULT};
 use crate::output::Printer;
@@ -22,6 +22,9 @@ use stead_journal::{Erasure, Journal, OwnedShards};
 use stead_runtime::consumer::GroupStores;
 use stead_runtime::retention::{log, reapply};
 use stead_tables::QueryDatabase;
+
+const NOT_EXPORTED: &str =
+    "nothing was exported; if no node runs, name the store with --store or --data";
 
 /// The result of repeating a log's erasures in a store.
 #[derive(Default)]
@@ -46,25 +49,13 @@ async fn export(args: ErasuresExportArgs, out: &Printer) -> Result<(), Failed> {
     let there = args.file.as_deref().filter(|file| file.exists());
     let known: BTreeSet<Erasure> =
         there.map_or(Ok(Vec::new()), log::read_file).map_err(Failed::local)?.into_iter().collect();
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (mut new, mut page_token) = (Vec::new(), String::new());
-    loop {
-        let request = api::ListErasuresRequest { page_size: LIST_PAGE_MAX as i32, page_token };
-        let page = admin.call(AdminApi::list_erasures, request).await?;
-        for it in page.erasures {
-            let at_ms = it
-                .time
-                .map_or(0, |time| time.seconds as u64 * 1_000 + time.nanos as u64 / 1_000_000);
-            let entry = log::entry(at_ms, &it.salt, &it.hash, &it.life);
-            let entry =
-                entry.ok_or_else(|| Failed::local("the host has sent a malformed entry"))?;
-            new.extend((!known.contains(&entry)).then_some(entry));
-        }
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            break;
-        }
-    }
+    // STEAD_STORE and STEAD_DATA do not count, because scripts that ask a host may have them set.
+    let mut new = match (args.store, args.data) {
+        (Some(store), _) => log_of_store(StoreLocation::parse("--store", &store)?).await?,
+        (None, Some(data)) => log_of_store(StoreLocation::Directory(data)).await?,
+        (None, None) => log_of_host(&args.port).await.inspect_err(|_| out.warn(NOT_EXPORTED))?,
+    };
+    new.retain(|entry| !known.contains(entry));
     let Some(file) = args.file else {
         new.iter().for_each(|entry| out.print(log::line(entry).trim_end()));
         return Ok(());
@@ -76,18 +67,60 @@ async fn export(args: ErasuresExportArgs, out: &Printer) -> Result<(), Failed> {
     Ok(())
 }
 
+async fn log_of_host(port: &AdminPort) -> Result<Vec<Erasure>, Failed> {
+    let mut admin = AdminConnection::connect(port).await?;
+    let mut entries = Vec::new();
+    let mut page_token = String::new();
+    loop {
+        let request = api::ListErasuresRequest { page_size: LIST_PAGE_MAX as i32, page_token };
+        let page = admin.call(AdminApi::list_erasures, request).await?;
+        for listed in page.erasures {
+            let at_ms = listed
+                .time
+                .map_or(0, |time| time.seconds as u64 * 1_000 + time.nanos as u64 / 1_000_000);
+            let entry = log::entry(at_ms, &listed.salt, &listed.hash, &listed.life);
+            entries
+                .push(entry.ok_or_else(|| Failed::local("the host has sent a malformed entry"))?);
+        }
+        page_token = page.next_page_token;
+        if page_token.is_empty() {
+            return Ok(entries);
+        }
+    }
+}
+
+/// Only reads, because a store that is about to be restored may be damaged or have halted shards.
+async fn log_of_store(store: StoreLocation) -> Result<Vec<Erasure>, Failed> {
+    match store {
+        StoreLocation::Directory(dir) => {
+            require_database(&dir)?;
+            let opened = StoreToRead::open(&dir).await.map_err(not_opened)?;
+            let journal =
+                Journal::start(opened.store.clone(), OwnedShards::alone(), Metrics::default());
+            let entries = log::all(&journal, None).await;
+            journal.close().await;
+            entries.map_err(|error| Failed::local(error.to_string()))
+        }
+        StoreLocation::Database(url) => {
+            let mut home = ClusterHome::connect(&url).await.map_err(not_opened)?;
+            home.erasure_log(LIST_PAGE_MAX).await.map_err(not_opened)
+        }
+    }
+}
+
 fn add_to(file: &Path, entries: &[Erasure]) -> Result<(), Failed> {
     log::append_to_file(file, entries)
         .map_err(|error| Failed::local(format!("{} cannot be written: {error}", file.display())))
 }
 
 async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
-    let entries = log::read_file(&args.file).map_err(Failed::local)?;
+    let entries = log::read_file(&args.file).map_err(|error| {
+        Failed::local(format!(
+            "{error}; no erasure was repeated, so a restored store still has the entities that were erased after its backup"
+        ))
+    })?;
     let repeated = match StoreLocation::of(args.store)? {
-        StoreLocation::Directory(dir) => {
-            require_database(&dir)?;
-            apply_in(&dir, &entries).await?
-        }
+        StoreLocation::Directory(dir) => apply_in(&dir, &entries).await?,
         StoreLocation::Database(url) => {
             // Otherwise a wrong URL would get a new cluster.
             ClusterHome::connect(&url)
@@ -120,8 +153,8 @@ async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
 }
 
 pub const REUSE_WARNING: &str = "work that the store repeats can lead to new events, timers and steps, which can fill an \
-    erased id again; once the nodes have caught up, search `stead logs` and their log for \"fills an erased id\", and erase \
-    those entities again";
+    erased id again; once the nodes have caught up, run `stead status`, search their log for \"fills an erased id\", and \
+    erase those entities again";
 
 async fn repeat(stores: &GroupStores, entries: &[Erasure]) -> Result<RepeatedErasures, Failed> {
     let (new, erased) =

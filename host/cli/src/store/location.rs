@@ -28,8 +28,18 @@ impl StoreLocation {
         Err(Failed::usage(format!("{flag} must be sqlite:DIR or postgres://user@host/database")))
     }
 
-    /// Flags take precedence over variables, and a cluster over a data directory, as in `stead serve`.
+    /// The store that the arguments name. A data directory must have a database.
     pub fn of(args: StoreArgs) -> Result<Self, Failed> {
+        let store = Self::named_by(args)?;
+        if let Self::Directory(dir) = &store {
+            let advice = "name the data directory of a single node with --data, or a cluster's database with --store";
+            check_database(dir, advice)?;
+        }
+        Ok(store)
+    }
+
+    /// Flags take precedence over variables, and a cluster over a data directory, as in `stead serve`.
+    fn named_by(args: StoreArgs) -> Result<Self, Failed> {
         let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
         match (args.store, args.data, variable("STEAD_STORE")) {
             (Some(store), ..) => Self::parse("--store", &store),
@@ -90,14 +100,17 @@ pub fn default_directory() -> Result<PathBuf, Failed> {
 }
 
 pub fn require_database(dir: &Path) -> Result<(), Failed> {
+    check_database(
+        dir,
+        "name the data directory of a single node (a cluster has its data in PostgreSQL)",
+    )
+}
+
+fn check_database(dir: &Path, advice: &str) -> Result<(), Failed> {
     let file = dir.join(sqlite::FILE);
     match file.try_exists() {
         Ok(true) => Ok(()),
-        Ok(false) => Err(Failed::local(format!(
-            "there is no {}; name the data directory of a single node (a cluster has its data in \
-             PostgreSQL)",
-            file.display()
-        ))),
+        Ok(false) => Err(Failed::local(format!("there is no {}; {advice}", file.display()))),
         Err(error) => Err(Failed::local(format!("{} cannot be read: {error}", file.display()))),
     }
 }

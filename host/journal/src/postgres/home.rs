@@ -1,5 +1,5 @@
 //! What tells a cluster's database from a copy of it: where the cluster was last seen, and whether
-//! its nodes renew their leases here. Also the pause that a copy starts with.
+//! its nodes renew their leases here. Also the pause that a copy starts with, and the erasures that it lacks.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -13,6 +13,8 @@ use crate::error::OpenError;
 use crate::limits::{ORIGIN_CONTACTS_MAX, RENEWALS_CHECKED_EVERY, STORE_CLOSE_MAX, STORE_READ_MAX};
 use crate::postgres::database::Database;
 use crate::postgres::older_members::TOO_OLD;
+use crate::postgres::retention::ERASURES_AFTER;
+use crate::{Erasure, stored_row};
 use stead_common::config::Secret;
 use stead_common::{NodeId, clock};
 
@@ -143,6 +145,27 @@ impl ClusterHome {
         let update = sqlx::query("UPDATE cluster SET home = $1, paused = NULL").bind(present);
         answer(&self.database, update.execute(&mut self.connection)).await?;
         Ok(paused.is_some())
+    }
+
+    /// All entries, of which each statement reads `page_size`. Nodes may be running.
+    pub async fn erasure_log(&mut self, page_size: usize) -> Result<Vec<Erasure>, OpenError> {
+        self.columns().await?;
+        let mut entries: Vec<Erasure> = Vec::new();
+        loop {
+            let read = sqlx::query(ERASURES_AFTER)
+                .bind(entries.last().map_or(-1, |entry| entry.at_ms as i64))
+                .bind(entries.last().map_or(Vec::new(), |entry| entry.hash.to_vec()))
+                .bind(page_size as i64);
+            let rows = answer(&self.database, read.fetch_all(&mut self.connection)).await?;
+            if rows.is_empty() {
+                return Ok(entries);
+            }
+            for row in &rows {
+                let entry = stored_row::erasure(row);
+                entries
+                    .push(entry.map_err(|_| self.database.refused("has a damaged erasure log"))?);
+            }
+        }
     }
 
     /// The columns of the cluster's row. Fails if the database has no cluster.

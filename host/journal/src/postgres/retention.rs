@@ -20,6 +20,8 @@ use crate::store::{
 use crate::stored_row::{StoredRow, erasure, fork, number, task};
 use stead_common::{Address, JournalName, Seq, Shard};
 
+pub(super) const ERASURES_AFTER: &str = "SELECT at_ms, hash, salt, origin, began FROM erasure WHERE (at_ms, hash) > ($1, $2) ORDER BY at_ms, hash LIMIT $3";
+
 const LEFTOVERS: &str = "PostgreSQL keeps deleted rows in its files until it uses their space again, and in its \
                          write-ahead log and the archives of that";
 
@@ -447,12 +449,10 @@ impl RetentionStore for PgStore {
         after: Option<&Erasure>,
         limit: usize,
     ) -> Result<Vec<Erasure>, StoreError> {
-        let query = sqlx::query(
-            "SELECT at_ms, hash, salt, origin, began FROM erasure WHERE (at_ms, hash) > ($1, $2) ORDER BY at_ms, hash LIMIT $3",
-        )
-        .bind(after.map_or(-1, |it| number(it.at_ms)))
-        .bind(after.map_or(&[][..], |it| &it.hash))
-        .bind(limit as i64);
+        let query = sqlx::query(ERASURES_AFTER)
+            .bind(after.map_or(-1, |it| number(it.at_ms)))
+            .bind(after.map_or(&[][..], |it| &it.hash))
+            .bind(limit as i64);
         rows(&self.0.listers, query).await?.iter().map(erasure).collect()
     }
 }

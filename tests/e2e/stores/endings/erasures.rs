@@ -56,6 +56,12 @@ async fn an_erasure_reaches_every_place_and_a_restore_repeats_it() {
         let lines = std::fs::read_to_string(&log).expect("the log");
         assert!(!lines.contains(&person.id) && !lines.contains("Lovelace"), "{lines}");
         site.host.kill();
+        let location = site.store.location();
+        let stopped = match kind {
+            StoreKind::Postgres => ["erasures", "export", "--store", &location],
+            StoreKind::Sqlite => ["erasures", "export", "--data", text(site.store.data())],
+        };
+        assert_eq!(stead(&stopped).await.ok().stdout.trim_end(), lines.trim_end());
 
         let store = Store::empty(kind);
         match kind {
@@ -106,6 +112,8 @@ async fn loads_and_applies(backup: &Path, log: &Path, store: &Store, person: &Pe
     store.execute(std::fs::read(backup).expect("the dump")).await;
     person.is_in(&store.dump().expect("a dump"), &STORED);
     let url = store.location();
+    let resumed = stead(&["store", "resume", "--store", &url]).await.ok();
+    assert!(resumed.stderr.contains("stead erasures apply"), "{resumed:?}");
     let apply = ["--format", "json", "erasures", "apply", text(log), "--store", &url];
     let report = stead(&apply).await.ok().json();
     assert!(report["erasures"] == 8 && report["new"] == 8, "{report}");
