@@ -251,6 +251,34 @@ async fn a_workflow_that_cannot_be_loaded_is_listed_as_crashed_until_it_continue
     lists(host, "states=RUNNING", "").await;
 }
 
+#[tokio::test]
+async fn a_waiting_workflow_that_cannot_be_loaded_is_crashed_until_a_retry_or_a_signal() {
+    let host = &Host::with_guest(GUEST).await;
+    for id in ["a", "b"] {
+        start(host, id, &["pass charge", "signal", "sleep"]).await;
+        becomes("the step", json!("SUCCEEDED"), async || {
+            host.admin.get(&format!("/v1/workflows/saga/{id}")).await.ok()["steps"][0]["state"]
+                .clone()
+        })
+        .await;
+    }
+    let changed = files::renamed(GUEST, "Pass", "Walk");
+    let module = changed.path().display().to_string();
+    host.stead(&["deploy", &module, "--force", "--verify=none"]).await.ok();
+    let nudge =
+        async |id: &str| host.services.post("/sagas.v1.Sagas/Nudge", &json!({"id": id})).await;
+    for id in ["a", "b"] {
+        nudge(id).await.refused(503, "unavailable");
+    }
+    host.problems_become("crashed_workflows:2").await;
+
+    host.stead(&["rollback", "--force"]).await.ok();
+    becomes("the retry", 0, async || workflows(host, "retry saga a").await.code).await;
+    becomes("the signal", true, async || nudge("b").await.status == 200).await;
+    lists(host, "entityType=saga", "a:running b:running").await;
+    host.problems_become("").await;
+}
+
 async fn acts(host: &Host, id: &str) -> Vec<Value> {
     let shown = host.admin.get(&format!("/v1/workflows/saga/{id}")).await.ok();
     shown["acts"].as_array().expect("acts").iter().map(|it| it["act"].clone()).collect()

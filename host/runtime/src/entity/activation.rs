@@ -190,7 +190,7 @@ impl Activator {
         self.loader.load(service, address, None, Home::Alone).await
     }
 
-    /// Only if a result or a timer is on its way to the workflow, because the write of that command removes the mark.
+    /// The workflow's next write removes the mark, and so does an operator's retry.
     async fn list_as_crashed(&self, guard: &mut TurnGuard, fence: Fence) -> Result<(), StoreError> {
         let (journal, address, now_ms) =
             (&self.loader.journal, guard.actor.address.clone(), clock::unix_ms());
@@ -199,9 +199,7 @@ impl Activator {
         let Some(row) = row.filter(|it| it.state != state && !it.state.has_ended()) else {
             return Ok(());
         };
-        let is_held_up = journal.timer_due_by(&address, now_ms).await?.is_some()
-            || !journal.outbox_of(&address, 1).await?.is_empty();
-        if is_held_up && journal.load(&address, None).await?.seq == row.seq {
+        if journal.load(&address, None).await?.seq == row.seq {
             let mut write = EntityWrite::new(address, fence, row.seq, now_ms);
             write.workflow = Some(Box::new(WorkflowRow { state, ..row }));
             guard.note_write(&journal.append(write));

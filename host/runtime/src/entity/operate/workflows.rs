@@ -162,12 +162,13 @@ impl Entities {
         )))
     }
 
-    /// Gives the code the results and timers again that it could not take. False if there are none. With a reason, the
-    /// history gets an event first.
+    /// Gives the code the results and timers again that it could not take. With a reason, the history gets an event
+    /// first. False if there are none, unless the workflow is still listed as crashed because it could not be loaded.
     async fn retry_code(&self, address: &Address, reason: Option<&str>) -> Result<bool, CallError> {
         let mut results = self.effects_of(address, LIST_PAGE_MAX).await?;
         results.retain(|it| it.is_dead_letter || it.tries > 0);
-        if results.is_empty() && self.failed_timers_now(address).await?.is_empty() {
+        let is_held_up = !results.is_empty() || !self.failed_timers_now(address).await?.is_empty();
+        if !is_held_up && !self.is_listed_as_crashed(address).await? {
             return Ok(false);
         }
         let held = self.hold(address).await?;
@@ -180,9 +181,9 @@ impl Entities {
         write.timers = self.failed_timers_now(address).await?;
         progress.follow(&mut write, life_began);
         // It stays crashed until its code has continued.
-        let listed = self.journal().workflow(address).await.map_err(unreadable)?;
-        if let Some(row) = &mut write.workflow
-            && listed.is_some_and(|it| it.state == WorkflowState::Crashed)
+        if is_held_up
+            && self.is_listed_as_crashed(address).await?
+            && let Some(row) = &mut write.workflow
         {
             row.state = WorkflowState::Crashed;
         }
@@ -195,6 +196,11 @@ impl Entities {
             }
         }
         Ok(true)
+    }
+
+    async fn is_listed_as_crashed(&self, address: &Address) -> Result<bool, Status> {
+        let listed = self.journal().workflow(address).await.map_err(unreadable)?;
+        Ok(listed.is_some_and(|row| row.state == WorkflowState::Crashed))
     }
 
     /// The changes that end the backoff of a workflow's timers.
@@ -259,9 +265,10 @@ impl Entities {
         let id = &address.id;
         match progress.state() {
             None => {
-                return Err(
-                    Status::not_found(format!("the workflow {id} has not been started")).into()
-                );
+                return Err(Status::not_found(format!(
+                    "the workflow {id} has not been started, or was deleted or erased"
+                ))
+                .into());
             }
             // The code did it, and only the commit was slow.
             Some(WorkflowState::Terminated) if of_code.code == Code::DeadlineExceeded => {
