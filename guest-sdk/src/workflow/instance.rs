@@ -179,7 +179,8 @@ impl<W: Workflow> WorkflowInstance<W> {
     }
 
     fn absent(&self) -> Rejection {
-        let text = format!("the workflow {} has not been started", self.id);
+        let text =
+            format!("the workflow {} has not been started, or was deleted or erased", self.id);
         Rejection::new(Code::NotFound, text)
     }
 

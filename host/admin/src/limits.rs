@@ -73,7 +73,7 @@ pub const MISSING_NODE_PROBLEM_FOR: Duration = Duration::from_secs(60 * 60);
 pub const OVERVIEW_CHECK_MAX: Duration = Duration::from_secs(8);
 /// The time for a check that another node may wait for. It is below `PEER_ADMIN_MAX`.
 pub const OVERVIEW_NODE_CHECK_MAX: Duration = Duration::from_secs(3);
-pub const FINDING_DETAIL_BYTES_MAX: usize = 400;
+pub const FINDING_DETAIL_BYTES_MAX: usize = 600;
 /// How long work may be overdue. The alerts in `deploy` have the same times.
 pub const TIMERS_OVERDUE_MAX: Duration = Duration::from_secs(5 * 60);
 pub const DELIVERIES_OVERDUE_MAX: Duration = Duration::from_secs(15 * 60);

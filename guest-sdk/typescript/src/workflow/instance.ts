@@ -212,7 +212,7 @@ export class WorkflowEntity implements Entity {
   }
 
   private absent(): Rejection {
-    return new Rejection(Code.NotFound, `the workflow ${this.id} has not been started`);
+    return new Rejection(Code.NotFound, `the workflow ${this.id} has not been started, or was deleted or erased`);
   }
 
   /** The events that begin the next run. If its signals are too large for one command, only the oldest of those. */

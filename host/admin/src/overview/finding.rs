@@ -51,7 +51,13 @@ impl Finding {
     }
 
     pub fn detail(mut self, detail: &str) -> Self {
-        self.0.detail = text::clip(detail, FINDING_DETAIL_BYTES_MAX).to_owned();
+        let clipped = text::clip(detail, FINDING_DETAIL_BYTES_MAX);
+        self.0.detail = if clipped.len() == detail.len() {
+            detail.to_owned()
+        } else {
+            let words = clipped.rsplit_once(' ').map_or(clipped, |(words, _)| words);
+            format!("{words} ...")
+        };
         self
     }
 
@@ -131,6 +137,13 @@ mod tests {
     fn a_count_that_has_reached_its_limit_says_so() {
         let told = [1, 2, 3].map(|found| FoundCount::up_to(found, 3).of("shard is", "shards are"));
         assert_eq!(told, ["1 shard is", "2 shards are", "3 or more shards are"]);
+    }
+
+    #[test]
+    fn a_long_detail_is_cut_between_words_and_says_so() {
+        let shown = |detail: &str| Finding::notice("crashes", "").detail(detail).0.detail;
+        assert_eq!(shown("the marker"), "the marker");
+        assert!(shown(&"marker ".repeat(FINDING_DETAIL_BYTES_MAX)).ends_with(" marker ..."));
     }
 
     #[test]

@@ -173,7 +173,7 @@ class WorkflowInstance:
     def _must_run(self) -> None:
         match self.engine.state:
             case State.STATE_UNSPECIFIED:
-                raise Rejected(Code.NOT_FOUND, f"the workflow {self.id} has not been started")
+                raise Rejected(Code.NOT_FOUND, f"the workflow {self.id} has not been started, or was deleted or erased")
             case State.COMPLETED | State.FAILED:
                 raise self._over()
 
