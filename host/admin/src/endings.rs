@@ -16,12 +16,9 @@ use stead_runtime::retention::{Erased, log};
 
 /// What no erasure can know of.
 const ELSEWHERE: [&str; 3] = [
-    "the stored effects of actions and HTTP handlers keep their requests, unless they call it or result from it; \
-     `stead dead-letters list` shows those that have failed for good",
-    "other entities, and the systems that functions call, keep what they were sent; so do logs, traces and what actions \
-     have printed, and brokers keep their messages, as do the dead letters of subscriptions that name no entity, because \
-     they are for an action, cannot be read, or were stored by Stead 0.2.0 or earlier",
-    "backups keep it until they expire; the erasure log repeats the erasure when one is restored",
+    "effects of actions and handlers, and dead letters, stay unless Stead can tie them to it; see `stead dead-letters list`",
+    "other entities, other systems, brokers, logs and traces keep what they were sent",
+    "backups keep it until they expire; a restore needs the erasure log to erase it again",
 ];
 
 impl Admin {
@@ -150,8 +147,25 @@ impl Admin {
                 erased.beyond_reach.into_iter().filter(|it| !known.contains(it)).collect();
             known.extend(new);
         }
+        response.beyond_reach.extend(self.warning_of_connections());
         response.beyond_reach.extend(ELSEWHERE.map(String::from));
         Ok(response)
+    }
+
+    /// Only the user's code knows whether a connection's claims mean the erased person.
+    fn warning_of_connections(&self) -> Option<String> {
+        let live = self.registry.live();
+        let services = live.services.values().filter(|service| service.has_connections());
+        let mut names: Vec<&str> = services.map(|service| service.name.as_str()).collect();
+        if names.is_empty() {
+            return None;
+        }
+        names.sort_unstable();
+        Some(format!(
+            "open connections to other entities of {} keep their callers' claims in the store, and can still send; end \
+             the person's login, and have those entities close the connections, or restart the nodes one by one",
+            names.join(", ")
+        ))
     }
 
     async fn erase_everywhere(

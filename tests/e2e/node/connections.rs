@@ -178,6 +178,8 @@ async fn every_ending_of_an_entity_ends_its_connections() {
     }
     closes_dropped(&host, "deletion", 6).await;
     closes_dropped(&host, "erasure", 2).await;
+    let report = host.stead(&["entity", "erase", "room", "ada", "--yes"]).await.ok().stdout;
+    assert!(report.contains("open connections to") && report.contains("ValueRooms"), "{report}");
     becomes("connections", 0.0, async || host.metric("stead_entity_connections").await).await;
 }
 

@@ -120,6 +120,31 @@ impl Admin {
         findings
     }
 
+    /// One finding for each entity type. It is only a notice, because the new use of an id may be meant.
+    pub(super) fn check_refills(&self) -> Vec<Finding> {
+        let mut journals: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        for address in self.entities.refilled() {
+            journals.entry(address.journal).or_default().push(format!("{:?}", address.id.as_str()));
+        }
+        let live = self.registry.live();
+        let mut findings = Vec::new();
+        for (journal, mut ids) in journals {
+            ids.sort();
+            let service = live.by_journal(&journal);
+            let name = service.map_or(journal.as_str(), |service| service.name.as_str());
+            let summary = format!("stored work has filled erased entities of {name} again");
+            let finding = Finding::notice("refilled_entities", summary)
+                .subject(name)
+                .count(FoundCount { found: ids.len(), is_minimum: true })
+                .detail(&format!("calls have written to at least {}", ids.join(", ")))
+                .advice("if that is not meant, end the workflow, timer or connection behind the calls, and repeat `stead entity erase`")
+                .command(format!("stead logs --service {}", text::shell_word(name)))
+                .page(format!("logs?type={name}"));
+            findings.push(finding);
+        }
+        findings
+    }
+
     /// The newest crash of each entity type.
     pub(super) fn check_crashed_entities(&self) -> Vec<Finding> {
         let mut crashes = Vec::new();

@@ -114,10 +114,16 @@ impl Entities {
         self.inner.outbox.cancel(fence, ids);
     }
 
-    /// The entities of which this node keeps printed output or a crash report.
+    /// The erased entities that stored work has filled again on this node.
+    pub fn refilled(&self) -> Vec<Address> {
+        self.endings().log.ids.refilled()
+    }
+
+    /// The entities of which this node keeps printed output, a crash report, or a note that they were filled again.
     pub(crate) fn remembered_entities(&self) -> Vec<Address> {
         let registry = &self.inner.commands.runner.registry;
         let (live, mut addresses) = (registry.live(), self.crashed());
+        addresses.extend(self.refilled());
         let printed = registry.output().entities().into_iter();
         addresses.extend(printed.filter_map(|(service, id)| {
             Some(Address::new(journal_of(&live, &service)?.clone(), &*id))
@@ -131,6 +137,7 @@ impl Entities {
         let runner = &self.inner.commands.runner;
         self.inner.commands.remembered.forget(address);
         self.inner.live_answer_ids.forget(address);
+        self.endings().log.ids.forget_refill(address, until_ms);
         let live = runner.registry.live();
         // A service that is no longer live may have had this journal.
         let is_its = |entry: &OutputEntry| {

@@ -55,6 +55,8 @@ pub const ERASURES_NOTED_MAX: usize = 65_536;
 pub const ERASURES_LOADED_MAX: usize = 16_000;
 /// Writes that wait for a search of the erasure log, and erased ids whose reuse a node remembers to have reported.
 pub const REUSE_CHECKS_MAX: usize = 16_384;
+/// Erased ids that a node keeps for `stead status`, because stored work has filled them again. Its log has all.
+pub const REFILLED_IDS_MAX: usize = 1_000;
 /// The filter of erased ids. Beyond about two million erasures, a node searches the log in vain more and more often.
 pub const ERASED_IDS_BYTES: usize = 4 * 1024 * 1024;
 /// A fork that was announced but is not there keeps the events of its source for this long.

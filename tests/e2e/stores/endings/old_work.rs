@@ -36,13 +36,18 @@ async fn contains_soon(site: &Site, of: Of<'_>, words: &str) {
 
 /// Sends a line of the bulk run 1, which must succeed.
 async fn send_line(site: &Site, line: u64, of: Of<'_>, step: &str) {
+    let result = result_of_line(site, line, of, step).await;
+    assert_eq!(result["outcome"], "SUCCEEDED", "{result}");
+}
+
+async fn result_of_line(site: &Site, line: u64, of: Of<'_>, step: &str) -> serde_json::Value {
     let Of(service, id) = of;
     let request = format!("\n{}{id}\x12{}{step}", id.len() as u8 as char, step.len() as u8 as char);
     let calls = [json!({"id": line.to_string(), "request": STANDARD.encode(request)})];
     let batch =
         json!({"service": format!("endings.v1.{service}"), "method": "Run", "calls": calls});
     let response = site.admin.post("/v1/bulk-runs/1:call", &batch).await.ok();
-    assert_eq!(response["results"][0]["outcome"], "SUCCEEDED", "{response}");
+    response["results"][0].clone()
 }
 
 #[tokio::test]
@@ -116,10 +121,12 @@ async fn a_bulk_run_stores_only_behind_its_own_erasure(site: &Site) {
     erase(site, board).await;
     site.run(gone, &["emit:new;"]).await;
     open().await.ok();
-    for (line, step) in (4..).zip(["emit:old;", "emit:late;", "need:old;", "erase"]) {
-        send_line(site, line, gone, step).await;
+    send_line(site, 4, gone, "emit:old;").await;
+    let late = [(gone, "emit:late;"), (gone, "need:old;"), (gone, "erase"), (board, "emit:late;")];
+    for (line, (of, step)) in (5..).zip(late) {
+        let result = result_of_line(site, line, of, step).await;
+        assert!(result["outcome"] == "REJECTED" && result["dropped"] == true, "{result}");
     }
-    send_line(site, 8, board, "emit:late;").await;
     assert_eq!(site.run(gone, &[]).await, "new;");
     has_dropped(site, "bulk_line", "erasure", 4).await;
 }
@@ -233,6 +240,16 @@ async fn stored_work_is_reported_once_for_an_erased_id_that_a_client_has_reused(
             .count()
     };
     becomes("the warnings", [1, 1], async || [warnings("/ada"), warnings("/alan")]).await;
+
+    let in_status = async || {
+        let status = site.stead(&["status"]).await.ok().stdout;
+        ["filled erased entities", "\"ada\"", "\"alan\""].map(|words| status.contains(words))
+    };
+    becomes("the status", [true; 3], in_status).await;
+    erase(&site, ada).await;
+    assert_eq!(in_status().await, [true, false, true]);
+    erase(&site, alan).await;
+    assert_eq!(in_status().await, [false; 3]);
 }
 
 #[tokio::test]

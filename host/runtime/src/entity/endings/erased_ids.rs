@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use crate::entity::endings::erasures::{hash, held_fences, last_logged, visit_log};
-use crate::limits::{ERASED_IDS_BYTES, ERASURES_REREAD_FOR, REUSE_CHECKS_MAX};
+use crate::limits::{ERASED_IDS_BYTES, ERASURES_REREAD_FOR, REFILLED_IDS_MAX, REUSE_CHECKS_MAX};
 use crate::request::Request;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, clock};
@@ -23,6 +23,8 @@ pub(crate) struct ErasedIds {
     /// When the last reading began. It is locked during a reading.
     read_ms: tokio::sync::Mutex<u64>,
     checks: Mutex<ReuseChecks>,
+    /// The time of the last warning about each id that has not been erased again.
+    refilled: Mutex<HashMap<Address, u64>>,
 }
 
 #[derive(Default)]
@@ -88,6 +90,31 @@ impl ErasedIds {
         }
     }
 
+    /// The host cannot know whether the work has data from before the erasure, so it only warns.
+    pub(crate) fn warn_of_reuse(&self, request: &Request, address: &Address) {
+        const WARNING: &str = "stored work fills an erased id again; if that is not meant, end the workflow, timer or \
+            other work behind this call, and repeat `stead entity erase`";
+        let method = &*request.method.path;
+        // An operator needs every id, so the log must leave out none of these lines.
+        tracing::warn!(target: OPERATOR, %address, method, request_id = &*request.request_id, "{}", WARNING);
+        request.add_output(address.id.as_str(), Some(format!("{WARNING}\n")));
+        let mut refilled = self.refilled.lock();
+        if refilled.len() < REFILLED_IDS_MAX {
+            refilled.insert(address.clone(), clock::unix_ms());
+        }
+    }
+
+    pub(crate) fn refilled(&self) -> Vec<Address> {
+        self.refilled.lock().keys().cloned().collect()
+    }
+
+    pub(crate) fn forget_refill(&self, address: &Address, erased_ms: u64) {
+        let mut refilled = self.refilled.lock();
+        if refilled.get(address).is_some_and(|warned_ms| *warned_ms < erased_ms) {
+            refilled.remove(address);
+        }
+    }
+
     async fn check_waiting(self: Arc<Self>, journal: Journal) {
         while let Some(writes) = self.take_waiting() {
             if let Err(error) = self.search(&journal, &writes).await {
@@ -139,7 +166,7 @@ impl ErasedIds {
                 if is_erased_since {
                     self.checks.lock().settled.remove(&hash);
                 } else {
-                    warn_of_reuse(&write.request, &write.address);
+                    self.warn_of_reuse(&write.request, &write.address);
                 }
             }
         }
@@ -215,16 +242,6 @@ impl ErasureFilter {
         let Some(fences) = &self.fences else { return false };
         fence.is_none_or(|fence| fences.contains(&fence))
     }
-}
-
-/// The host cannot know whether the work has data from before the erasure, so it only warns.
-pub(crate) fn warn_of_reuse(request: &Request, address: &Address) {
-    const WARNING: &str = "stored work fills an erased id again; if that is not meant, end the workflow, timer or \
-        other work behind this call, and repeat `stead entity erase`";
-    let method = &*request.method.path;
-    // An operator needs every id, so the log must leave out none of these lines.
-    tracing::warn!(target: OPERATOR, %address, method, request_id = &*request.request_id, "{}", WARNING);
-    request.add_output(address.id.as_str(), Some(format!("{WARNING}\n")));
 }
 
 fn warn_of_no_check(address: &Address, reason: &str) {

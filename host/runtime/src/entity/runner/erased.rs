@@ -1,13 +1,12 @@
 //! Work that is older than the erasure of the entity that it calls stores nothing there.
 //!
-//! A step and an atomic command are rejected, because other changes depend on theirs. Any other sender gets a success
-//! without a response, as if the call had run just before the erasure. The command still has its turn, because only that
-//! shows whether it merely reads.
+//! A step and an atomic command are rejected, because other changes depend on theirs. So is a line of a bulk run, whose
+//! operator counts the successes. Any other sender gets a success without a response, as if the call had run just before
+//! the erasure. The command still has its turn, because only that shows whether it merely reads.
 
 use crate::entity::actor::TurnGuard;
 use crate::entity::answer::PendingAnswer;
 use crate::entity::change::{TurnOutcome, TurnRole};
-use crate::entity::endings::erased_ids::warn_of_reuse;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::Runner;
 use crate::entity::store_errors::unreadable;
@@ -65,10 +64,10 @@ impl Runner {
         if write.events.len() <= tombstones && !sets_timer {
             return;
         }
+        let ids = &self.endings.log.ids;
         if was_new && live.life.is_erased {
-            warn_of_reuse(request, &write.address);
+            ids.warn_of_reuse(request, &write.address);
         } else {
-            let ids = &self.endings.log.ids;
             ids.check_reuse(&self.journal, request, &write.address, Some(live.fence), write.at_ms);
         }
     }
@@ -125,7 +124,7 @@ fn is_dropped(live: &LiveInstance, request: &Request, outcome: &TurnOutcome) -> 
 fn answer_for_dropped(request: &Request, outcome: &TurnOutcome) -> Result<Answer, Status> {
     // The outbox makes a success of this, with a note for the workflow. An action in between would end at an error.
     let is_direct_compensation = request.chain.is_compensation() && request.chain.hops() <= 1;
-    if is_direct_compensation {
+    if is_direct_compensation || is_bulk_line(request) {
         return Err(Status::overtaken_by_erasure(&request.method.path));
     }
     let TurnOutcome::Changed(change) = outcome else { return Ok(Answer::None) };
@@ -136,6 +135,11 @@ fn answer_for_dropped(request: &Request, outcome: &TurnOutcome) -> Result<Answer
         return Err(Status::overtaken_by_erasure(&request.method.path));
     }
     Ok(Answer::None)
+}
+
+/// False for the calls that a line leads to, because an action in between would end at an error.
+pub(crate) fn is_bulk_line(request: &Request) -> bool {
+    matches!(request.chain.repeater(), Some(Repeater::Bulk { .. })) && request.chain.hops() == 0
 }
 
 /// Whether older work learns that the erased entity refuses it. A workflow must not take a refused payment for a made
