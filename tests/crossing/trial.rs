@@ -142,7 +142,11 @@ impl Trial<'_> {
         }
         if cell.work == Work::BulkLine {
             let ended = self.rig.run_bulk(cell, &[]).await;
-            if ended.code != 0 && self.act != Act::Skip {
+            let reports_erasure = matches!(self.act, Act::EraseTarget | Act::RestoreErased)
+                && ended.stderr.contains("the dropped lines")
+                && !ended.stderr.contains("the same command")
+                && !ended.stderr.contains("the rejected lines");
+            if ended.code != 0 && self.act != Act::Skip && !reports_erasure {
                 self.note(cell, Err(anyhow!("its run fails: {:?}", ended.stderr)));
             }
         }

@@ -22,7 +22,8 @@ impl Admin {
         &self,
         request: api::UpdateBulkRunRequest,
     ) -> Result<api::BulkRun, Status> {
-        let api::UpdateBulkRunRequest { run, change, task, description, skipped_lines } = request;
+        let api::UpdateBulkRunRequest { run, change, task, description, skipped_lines, replaces } =
+            request;
         let change = Change::try_from(change).map_err(|_| {
             Status::invalid_argument(format!("change is {change}; it must be NONE, OPEN or CLOSE"))
         })?;
@@ -34,6 +35,11 @@ impl Admin {
             let record = BulkRuns::read(&self.journal, clock::receipts_ms()).await;
             let mut record = record.map_err(from_store)?;
             let (was_open, runs) = (record.value.is_open(run), &mut record.value);
+            if replaces.is_some() && replaces != description_of(runs, run) {
+                return Err(Status::aborted(
+                    "the run has changed since it was read; read it again",
+                ));
+            }
             match change {
                 Change::None => {}
                 Change::Open => open(runs, run, task, description)?,
@@ -57,11 +63,16 @@ impl Admin {
                 }
                 _ => {}
             }
+            let description = description_of(&runs, run);
             let rival = runs.open.into_iter().find(|it| it.task == task && it.run != run);
             let rival = rival.map(|it| it.description);
-            return Ok(api::BulkRun { store: runs.store, open, rival });
+            return Ok(api::BulkRun { store: runs.store, open, rival, description });
         }
     }
+}
+
+fn description_of(runs: &BulkRuns, run: u64) -> Option<String> {
+    runs.open.iter().find(|open| open.run == run).map(|open| open.description.clone())
 }
 
 fn open(runs: &mut BulkRuns, run: u64, task: u64, description: &str) -> Result<(), Status> {

@@ -7,6 +7,7 @@
 //! batches of calls, and keeps their receipts while the run is open.
 
 mod cells;
+mod checkpoints;
 mod column;
 mod column_names;
 mod csv;
@@ -29,6 +30,9 @@ mod tests;
 mod text_lines;
 mod totals;
 
+use std::cell::RefCell;
+use std::time::Duration;
+
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
@@ -38,10 +42,11 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::admin::{AdminApi, AdminConnection};
 use crate::args::BulkArgs;
 use crate::failed::Failed;
-use crate::limits::BULK_LINES_SHOWN_MAX;
+use crate::limits::{BULK_LINES_SHOWN_MAX, BULK_RUN_SURELY_KEPT};
 use crate::operator_method::OperatorMethod;
 use crate::output::Printer;
 use crate::units::counted;
+use checkpoints::RunCheckpoints;
 use files::RunFiles;
 use form::RequestForm;
 use input::{BulkInput, HostRows};
@@ -49,6 +54,7 @@ use progress::{LineCounts, ProgressFile, SavedRun};
 use sender::BulkJob;
 use stead_codec::transcode;
 use stead_common::text::shell_word;
+use stead_common::{Code, clock};
 
 const A_FILE: &str = "a file";
 
@@ -63,6 +69,16 @@ struct BulkCommand<'a> {
     progress: ProgressFile,
     /// By it the host knows an unfinished run whose progress file is elsewhere: the method, and a file's lines.
     task: u64,
+    /// Warnings about restores, which the report in JSON repeats.
+    notices: RefCell<Vec<String>>,
+}
+
+/// The point from which a run continues, according to the store.
+#[derive(Default)]
+struct Resumption {
+    checkpoint: u64,
+    /// The lines that had succeeded after that checkpoint, and are open again.
+    lost: u64,
 }
 
 pub async fn run(args: BulkArgs, out: &Printer) -> Result<(), Failed> {
@@ -81,8 +97,18 @@ pub async fn run(args: BulkArgs, out: &Printer) -> Result<(), Failed> {
     let scratch = scratch.transpose().context("cannot make a temporary folder")?;
     let path = scratch.as_ref().map_or(files.progress.clone(), |it| it.path().join("progress"));
     let (progress, task) = (ProgressFile::open(&path).await?, xxh3_64(target.name().as_bytes()));
-    let mut command =
-        BulkCommand { args: &args, out, admin, target, form, input, files, progress, task };
+    let mut command = BulkCommand {
+        args: &args,
+        out,
+        admin,
+        target,
+        form,
+        input,
+        files,
+        progress,
+        task,
+        notices: RefCell::default(),
+    };
     let result = command.run(definition).await;
     command.progress.close().await;
     if path.metadata().is_ok_and(|it| it.is_file() && it.len() == 0) {
@@ -124,28 +150,40 @@ async fn input(
 
 impl BulkCommand<'_> {
     async fn run(&mut self, definition: String) -> Result<(), Failed> {
+        // The run may have been closed without learning of it.
+        let was_complete = self.progress.counts().await?.open() == 0;
         let mut run = self.prepare(definition).await?;
         self.warnings().iter().for_each(|warning| self.out.warn(warning));
-        self.check_with_host(&run).await?;
-        let before = self.progress.counts().await?;
+        let mut resumption = self.check_with_host(&mut run, was_complete).await?;
+        let mut counts = self.progress.counts().await?;
+        let mut earlier = counts.succeeded;
         if self.args.dry_run {
-            return self.report(before, self.args.rejected.is_some()).await;
+            return self.report(earlier, self.args.rejected.is_some()).await;
         }
-        run.has_ended &= before.open() == 0;
         self.progress.save(&run).await?;
         self.progress.commit().await?;
-        if run.has_ended {
+        if run.has_ended && counts.open() == 0 {
             self.out.say(&format!(
                 "the run in {} has ended; --again begins a new one",
                 self.progress.name
             ));
-        } else if let Err(mut stopped) = self.send(&mut run, before).await {
+            return self.report(earlier, true).await;
+        }
+        while let Err(mut stopped) = self.send(&mut run, counts, &resumption).await {
+            if stopped.code == Some(Code::DataLoss) {
+                resumption = self.check_with_host(&mut run, false).await?;
+                counts = self.progress.counts().await?;
+                earlier = earlier.min(counts.succeeded);
+                if resumption.checkpoint > 0 {
+                    continue;
+                }
+            }
             // Why it stopped matters more than what was rejected so far.
-            let _ = self.report(before, false).await;
+            let _ = self.report(earlier, false).await;
             stopped.message += "\nthe same command continues the run";
             return Err(stopped);
         }
-        self.report(before, true).await
+        self.report(earlier, true).await
     }
 
     async fn prepare(&mut self, definition: String) -> Result<SavedRun, Failed> {
@@ -206,13 +244,23 @@ impl BulkCommand<'_> {
 
     fn warnings(&self) -> Vec<String> {
         let (mut warnings, service) = (self.input.warnings().to_vec(), &self.target.service);
-        if matches!(&*service.kind, "action" | "replicated") {
+        if !self.keeps_receipts() {
             warnings.push(format!(
                 "{} keeps no receipts, so a failure or a kill can repeat a call",
                 service.name
             ));
         }
+        warnings.extend_from_slice(&self.notices.borrow());
         warnings
+    }
+
+    fn keeps_receipts(&self) -> bool {
+        !matches!(&*self.target.service.kind, "action" | "replicated")
+    }
+
+    fn notice(&self, text: String) {
+        self.out.warn(&text);
+        self.notices.borrow_mut().push(text);
     }
 
     fn update(&self, run: &SavedRun, change: Change) -> api::UpdateBulkRunRequest {
@@ -225,33 +273,87 @@ impl BulkCommand<'_> {
             task: self.task,
             description,
             skipped_lines: 0,
+            replaces: None,
         }
     }
 
     /// Refuses what could repeat calls or leave some out.
-    async fn check_with_host(&mut self, run: &SavedRun) -> Result<(), Failed> {
+    async fn check_with_host(
+        &mut self,
+        run: &mut SavedRun,
+        was_complete: bool,
+    ) -> Result<Resumption, Failed> {
         let request = self.update(run, Change::None);
-        let known = self.admin.call(AdminApi::update_bulk_run, request).await?;
+        let (known, checkpoint) = RunCheckpoints::new(&self.admin, request, 0).read().await?;
         if run.store == 0 && !self.args.again {
             self.check_neighbours(&known).await?;
+            if let Some(rival) = &known.rival {
+                return Err(Failed::refused(format!(
+                    "there is an unfinished run of {rival}; continue that one, or pass --again to make every call again"
+                )));
+            }
         }
+        if run.store != 0 && run.store != known.store {
+            return Err(Failed::refused(format!(
+                "{} belongs to a run on another store; name another file with --progress, or the right host with --admin-url\n{}",
+                self.progress.name,
+                self.advice_on_older_backup()
+            )));
+        }
+        // A restore can open a run again.
+        run.has_ended &= !known.open;
+        if let Some(checkpoint) = checkpoint {
+            let lost = self.progress.reopen_after(checkpoint).await?;
+            if lost > 0 {
+                self.notice(format!(
+                    "the store has gone back, as after a restore, so the run must send {} again",
+                    counted(lost, "line")
+                ));
+            }
+            return Ok(Resumption { checkpoint, lost });
+        }
+        let has_vanished = !(known.open || run.has_ended || was_complete);
+        self.check_unconfirmed_lines(has_vanished).await?;
+        if !known.open {
+            self.check_doubtful_lines().await?;
+        }
+        Ok(Resumption::default())
+    }
+
+    /// For the lines that have succeeded, if the store has no checkpoint that confirms them.
+    async fn check_unconfirmed_lines(&mut self, has_vanished: bool) -> Result<(), Failed> {
+        let Some(latest_ms) = self.progress.latest_checkpoint().await? else { return Ok(()) };
+        let age = Duration::from_millis(clock::unix_ms().saturating_sub(latest_ms));
+        let advice = self.advice_on_older_backup();
+        if has_vanished && age < BULK_RUN_SURELY_KEPT {
+            return Err(Failed::refused(format!(
+                "the store no longer has this unfinished run: a backup was restored, or a run with --again has replaced it\n{advice}"
+            )));
+        }
+        self.notice(format!("the lines that succeeded earlier are not checked again; {advice}"));
+        Ok(())
+    }
+
+    fn advice_on_older_backup(&self) -> String {
+        format!(
+            "if a backup was restored, the lines sent after it are lost: delete {}, and send those lines in a new run",
+            self.progress.name
+        )
+    }
+
+    /// For the lines without an outcome, if the store no longer holds their receipts.
+    async fn check_doubtful_lines(&mut self) -> Result<(), Failed> {
         let LineCounts { sent, failed, .. } = self.progress.counts().await?;
-        let reason = match known.rival {
-            Some(rival) if run.store == 0 && !self.args.again => format!(
-                "there is an unfinished run of {rival}; continue that one, or pass --again to make every call again"
-            ),
-            _ if run.store != 0 && run.store != known.store => format!(
-                "{} belongs to a run on another store; name another file with --progress, or the right host with --admin-url",
-                self.progress.name
-            ),
-            _ if known.open || sent + failed == 0 => return Ok(()),
-            _ if self.args.skip_failed => return self.progress.reject_doubtful().await,
-            _ => format!(
-                "the host no longer has this run, so it is unknown whether {} took effect; --skip-failed adds them to the rejected lines, and continues",
-                counted(sent + failed, "line")
-            ),
-        };
-        Err(Failed::refused(reason))
+        if sent + failed == 0 {
+            return Ok(());
+        }
+        if self.args.skip_failed {
+            return self.progress.reject_doubtful().await;
+        }
+        Err(Failed::refused(format!(
+            "the host no longer has this run, so it is unknown whether {} took effect; --skip-failed adds them to the rejected lines, and continues",
+            counted(sent + failed, "line")
+        )))
     }
 
     /// The host does not recognise a file that was mended and saved under another name, and does not know a run's query.
@@ -281,15 +383,32 @@ impl BulkCommand<'_> {
         Ok(())
     }
 
-    async fn send(&mut self, run: &mut SavedRun, counts: LineCounts) -> Result<(), Failed> {
+    async fn send(
+        &mut self,
+        run: &mut SavedRun,
+        counts: LineCounts,
+        from: &Resumption,
+    ) -> Result<(), Failed> {
+        let keeps_receipts = self.keeps_receipts();
+        if from.lost > 0 && !keeps_receipts {
+            return Err(Failed::refused(format!(
+                "{} keeps no receipts, so {} would run a second time after the restore; check that this does no harm",
+                self.target.service.name,
+                counted(from.lost, "line")
+            )));
+        }
         let [opening, mut closing] = [Change::Open, Change::Close].map(|it| self.update(run, it));
-        run.store = self.admin.call(AdminApi::update_bulk_run, opening.clone()).await?.store;
+        let checkpoints = RunCheckpoints::new(&self.admin, opening, from.checkpoint);
+        run.store = checkpoints.advance().await?.store;
+        run.has_ended = false;
         self.progress.save(run).await?;
         let job = BulkJob {
             args: self.args,
             target: &self.target,
             admin: &self.admin,
-            opening,
+            checkpoints: &checkpoints,
+            keeps_receipts,
+            notices: &self.notices,
             out: self.out,
         };
         sender::send(job, &mut self.progress, counts).await?;
@@ -297,6 +416,7 @@ impl BulkCommand<'_> {
             closing.skipped_lines = self.progress.newly_skipped().await?;
             // Before the end, after which --again would forget them.
             self.files.write_rejected(&mut self.progress).await?;
+            closing.replaces = checkpoints.verify().await?;
             self.admin.call(AdminApi::update_bulk_run, closing).await?;
             run.has_ended = true;
             self.progress.save(run).await?;
@@ -305,12 +425,15 @@ impl BulkCommand<'_> {
     }
 
     /// Fails unless every line is good.
-    async fn report(&mut self, before: LineCounts, writes_rejected: bool) -> Result<(), Failed> {
+    async fn report(&mut self, earlier: u64, writes_rejected: bool) -> Result<(), Failed> {
         let (out, counts) = (self.out, self.progress.counts().await?);
-        let LineCounts { lines, succeeded, rejected, failed, .. } = counts;
-        let (earlier, left) = (before.succeeded, counts.open().saturating_sub(failed));
-        let problems =
-            if rejected + failed > 0 { self.progress.problems().await? } else { Vec::new() };
+        let LineCounts { lines, succeeded, rejected, dropped, failed, .. } = counts;
+        let left = counts.open().saturating_sub(failed);
+        let problems = if rejected + dropped + failed > 0 {
+            self.progress.problems().await?
+        } else {
+            Vec::new()
+        };
         let files = if writes_rejected {
             self.files.write_rejected(&mut self.progress).await?
         } else {
@@ -322,14 +445,16 @@ impl BulkCommand<'_> {
         out.json(&json!({
             "method": self.target.name(), "lines": lines, "succeeded": succeeded, "succeeded_earlier": earlier,
             "rejected": rejected, "failed": failed, "left": left, "progress_file": self.files.progress.to_string_lossy(),
-            "rejected_files": files, "requests": requests, "warnings": self.warnings(),
+            "dropped": dropped, "rejected_files": files, "requests": requests, "warnings": self.warnings(),
             "problems": problems.iter().map(|(line, reason)| json!({ "line": line, "reason": reason })).collect::<Value>(),
         }));
         let rest = if self.args.dry_run { "would be sent" } else { "left" };
+        let success =
+            if earlier > 0 { format!("succeeded ({earlier} earlier)") } else { "succeeded".into() };
         let parts = [
-            (succeeded - earlier, "succeeded"),
-            (earlier, "succeeded earlier"),
+            (succeeded, success.as_str()),
             (rejected, "rejected"),
+            (dropped, "dropped"),
             (failed, "failed"),
             (left, rest),
         ];
@@ -357,6 +482,9 @@ impl BulkCommand<'_> {
                 "a skipped line may have taken effect, so look at its entity before you feed it in"
                     .into(),
             );
+        }
+        if dropped > 0 {
+            faults.push("the dropped lines are for entities that were erased after the run began; if you mean to fill those ids again, send the lines in a new file".into());
         }
         if faults.is_empty() { Ok(()) } else { Err(Failed::refused(faults.join("\n"))) }
     }

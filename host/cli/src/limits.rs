@@ -76,6 +76,12 @@ pub const BULK_CALLS_PER_ENTITY_MAX: usize = 32;
 pub const BULK_BATCH_BYTES_MAX: usize = MIB;
 /// How much longer a batch may take than one call.
 pub const BULK_BATCH_GRACE: Duration = Duration::from_secs(10);
+/// For reading or writing the checkpoint of a run.
+pub const BULK_UPDATE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Leaves room for a checkpoint within the host's limit.
+pub const BULK_DESCRIPTION_SENT_BYTES_MAX: usize = 440;
+/// A day less than the host keeps an interrupted run, because clocks differ.
+pub const BULK_RUN_SURELY_KEPT: Duration = Duration::from_secs(29 * 24 * 60 * 60);
 pub const BULK_RUN_RENEWED_EVERY: Duration = Duration::from_secs(60 * 60);
 /// How often it prints a warning at most, and its progress if there is no terminal.
 pub const BULK_NEWS_EVERY: Duration = Duration::from_secs(10);

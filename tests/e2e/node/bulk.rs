@@ -3,6 +3,7 @@
 mod exports;
 mod inputs;
 mod interruptions;
+mod restores;
 
 use serde_json::{Value, json};
 use stead_tests::cli::{self, Ended};

@@ -44,7 +44,8 @@ async fn effects_steps_clients_and_bulk_together_stay_within_a_limit() {
     let lines = host.dir().join("orders.csv");
     std::fs::write(&lines, "id\nb1\nb2\nb3\nb4\nb5\nb6\nb7\nb8\n").expect("a file");
     let lines = lines.to_str().expect("a path");
-    host.stead(&["bulk", "Payments/Charge", lines, "--attempts", "1"]).await.ok();
+    let ended = host.stead(&["bulk", "Payments/Charge", lines, "--attempts", "1"]).await.ok();
+    assert!(!ended.stderr.contains("resource_exhausted"), "a wait is no error: {ended:?}");
     becomes("the requests", 24, async || provider.ids("").len()).await;
     becomes("the step", json!("COMPLETED"), async || checkout_state(&host.services, "step").await)
         .await;

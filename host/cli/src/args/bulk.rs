@@ -13,14 +13,14 @@ use crate::{limits, units};
 const BULK_HELP: &str = "\
 Columns name the fields of the request. The method may be internal. All input is read before the first call. After an \
 interruption, run the same command: it continues, and each call of an entity takes effect once, in the order of the lines. \
-Rejected lines go to a file with their reasons, which you can mend and feed in. The exit code is 3 if a line was rejected or has failed.
+Rejected lines go to a file with their reasons, which you can mend and feed in. The exit code is 3 if a line was rejected, has failed, or was dropped because its entity was erased.
 
 Examples:
   stead bulk ShoppingCart/AddItem items.csv --dry-run
   stead bulk Seller/PayOut --query \"SELECT seller_id FROM sellers WHERE balance > 0\" --rate 50
   stead bulk Seller/SetCurrency --entities --set currency=EUR
 
-JSON: {method, lines, succeeded, succeeded_earlier, rejected, failed, left, progress_file, rejected_files, problems: [{line, reason}], \
+JSON: {method, lines, succeeded, succeeded_earlier, rejected, dropped, failed, left, progress_file, rejected_files, problems: [{line, reason}], \
 requests, warnings}";
 
 #[derive(Debug, Args)]

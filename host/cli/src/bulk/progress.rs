@@ -42,8 +42,11 @@ pub enum LineState {
     /// It may have taken effect, like one that has failed.
     Sent,
     Failed,
+    /// In the place of a reason, it has its checkpoint.
     Succeeded,
     Rejected,
+    /// Its entity was erased. It stays out of the rejected lines, because feeding those in would undo the erasure.
+    Dropped,
 }
 
 impl LineState {
@@ -54,6 +57,7 @@ impl LineState {
             Self::Failed => "failed",
             Self::Succeeded => "succeeded",
             Self::Rejected => "rejected",
+            Self::Dropped => "dropped",
         }
     }
 }
@@ -84,13 +88,14 @@ pub struct LineCounts {
     pub lines: u64,
     pub succeeded: u64,
     pub rejected: u64,
+    pub dropped: u64,
     pub failed: u64,
     pub sent: u64,
 }
 
 impl LineCounts {
     pub fn open(self) -> u64 {
-        self.lines.saturating_sub(self.succeeded + self.rejected)
+        self.lines.saturating_sub(self.succeeded + self.rejected + self.dropped)
     }
 }
 
@@ -206,7 +211,7 @@ impl ProgressFile {
     pub async fn match_lines(&mut self) -> Result<Option<i64>, Failed> {
         self.run(MATCH_LINES).await?;
         let gone = sqlx::query_scalar(
-            "SELECT min(number) FROM earlier JOIN outcome USING (id) WHERE state <> 'rejected'",
+            "SELECT min(number) FROM earlier JOIN outcome USING (id) WHERE state NOT IN ('rejected', 'dropped')",
         );
         let gone = gone.fetch_one(&mut self.db).await;
         self.run("DELETE FROM outcome WHERE state = 'waiting' OR id IN (SELECT id FROM earlier)")
@@ -257,6 +262,24 @@ impl ProgressFile {
         self.run("UPDATE outcome SET state = 'rejected', reason = 'skipped, and may have taken effect' WHERE state IN ('sent', 'failed')").await
     }
 
+    /// None if no line has succeeded. Lines that 0.2.0 has sent have the checkpoint 0.
+    pub async fn latest_checkpoint(&mut self) -> Result<Option<u64>, Failed> {
+        let latest = sqlx::query_scalar::<_, Option<i64>>(
+            "SELECT max(CAST(reason AS INTEGER)) FROM outcome WHERE state = 'succeeded'",
+        );
+        let latest = latest.fetch_one(&mut self.db).await;
+        Ok(self.checked(latest)?.map(|latest| latest as u64))
+    }
+
+    /// Takes back the successes that came after a checkpoint, and returns their number.
+    pub async fn reopen_after(&mut self, checkpoint: u64) -> Result<u64, Failed> {
+        let update = sqlx::query(
+            "UPDATE outcome SET state = 'sent', reason = '' WHERE state = 'succeeded' AND CAST(reason AS INTEGER) > ?",
+        );
+        let done = update.bind(checkpoint as i64).execute(&mut self.db).await;
+        Ok(self.checked(done)?.rows_affected())
+    }
+
     /// The skipped lines that no file of rejected lines has yet.
     pub async fn newly_skipped(&mut self) -> Result<u64, Failed> {
         let count = sqlx::query_scalar(
@@ -269,11 +292,11 @@ impl ProgressFile {
     pub async fn counts(&mut self) -> Result<LineCounts, Failed> {
         let row = sqlx::query_as(
             "SELECT (SELECT count(*) FROM line), count(*) FILTER (WHERE state = 'succeeded'), count(*) FILTER (WHERE state = 'rejected'),
-                count(*) FILTER (WHERE state = 'failed'), count(*) FILTER (WHERE state = 'sent') FROM outcome",
+                count(*) FILTER (WHERE state = 'dropped'), count(*) FILTER (WHERE state = 'failed'), count(*) FILTER (WHERE state = 'sent') FROM outcome",
         );
         let row = row.fetch_one(&mut self.db).await;
-        let (lines, succeeded, rejected, failed, sent) = self.checked(row)?;
-        Ok(LineCounts { lines, succeeded, rejected, failed, sent })
+        let (lines, succeeded, rejected, dropped, failed, sent) = self.checked(row)?;
+        Ok(LineCounts { lines, succeeded, rejected, dropped, failed, sent })
     }
 
     /// The next lines to send, of one of so many parts of the entities.
@@ -285,7 +308,7 @@ impl ProgressFile {
     ) -> Result<Vec<OpenLine>, Failed> {
         let rows = sqlx::query_as::<_, (i64, i64, i64, Vec<u8>, bool)>(
             "SELECT number, id, entity, request, coalesce(state <> 'waiting', 0) FROM line LEFT JOIN outcome USING (id)
-             WHERE number > ? AND entity % ? = ? AND coalesce(state NOT IN ('succeeded', 'rejected'), 1) ORDER BY number LIMIT ? + 0",
+             WHERE number > ? AND entity % ? = ? AND coalesce(state NOT IN ('succeeded', 'rejected', 'dropped'), 1) ORDER BY number LIMIT ? + 0",
         );
         let rows = rows.bind(after).bind(parts).bind(part).bind(BULK_CALLS_PER_BATCH_MAX as i64);
         let (mut rows, mut lines, mut bytes) = (rows.fetch(&mut self.db), Vec::new(), 0);
@@ -312,10 +335,10 @@ impl ProgressFile {
         self.checked(done).map(drop)
     }
 
-    /// The first lines that have failed or were rejected, with their reasons.
+    /// The first lines that have failed, or were rejected or dropped, with their reasons.
     pub async fn problems(&mut self) -> Result<Vec<(i64, String)>, Failed> {
         let rows = sqlx::query_as(
-            "SELECT number, reason FROM line JOIN outcome USING (id) WHERE state IN ('failed', 'rejected') ORDER BY state, number LIMIT ?",
+            "SELECT number, reason FROM line JOIN outcome USING (id) WHERE state IN ('failed', 'rejected', 'dropped') ORDER BY state = 'dropped', state, number LIMIT ?",
         );
         let rows = rows.bind(BULK_LINES_SHOWN_MAX as i64).fetch_all(&mut self.db).await;
         self.checked(rows)

@@ -100,6 +100,7 @@ impl LineQueue {
         queued.due = asked.and_then(|it| now.checked_add(it));
         let state = match outcome {
             Outcome::Succeeded => LineState::Succeeded,
+            Outcome::Rejected if result.dropped => LineState::Dropped,
             Outcome::Rejected => LineState::Rejected,
             Outcome::NotBegun if queued.line.may_have_run => LineState::Sent,
             Outcome::NotBegun => LineState::Waiting,
@@ -115,7 +116,7 @@ impl LineQueue {
         };
         match state {
             LineState::Waiting | LineState::Sent => {}
-            LineState::Succeeded | LineState::Rejected => {
+            LineState::Succeeded | LineState::Rejected | LineState::Dropped => {
                 self.bytes -= self.lines.remove(&number)?.line.request.len()
             }
             LineState::Failed => {

@@ -1,17 +1,18 @@
 //! Sends the open lines of a run. A few senders divide the entities, and each has one batch on its way.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use indicatif::ProgressBar;
 use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::call_in_bulk_request::Call;
-use stead_proto::admin::v1::call_in_bulk_response::CallResult;
+use stead_proto::admin::v1::call_in_bulk_response::{CallResult, Outcome};
 use tokio::sync::{Mutex, watch};
 
 use crate::admin::AdminConnection;
 use crate::args::BulkArgs;
+use crate::bulk::checkpoints::RunCheckpoints;
 use crate::bulk::progress::{LineCounts, LineState, ProgressFile};
 use crate::bulk::queue::{LineQueue, pause};
 use crate::failed::Failed;
@@ -28,8 +29,10 @@ pub struct BulkJob<'a> {
     pub args: &'a BulkArgs,
     pub target: &'a OperatorMethod,
     pub admin: &'a AdminConnection,
-    /// Opens the run, or keeps it open.
-    pub opening: api::UpdateBulkRunRequest,
+    pub checkpoints: &'a RunCheckpoints<'a>,
+    pub keeps_receipts: bool,
+    /// Collects the warnings that the report repeats.
+    pub notices: &'a RefCell<Vec<String>>,
     pub out: &'a Printer,
 }
 
@@ -45,6 +48,7 @@ struct BulkSenders<'a> {
     bar: ProgressBar,
     rejected: Cell<u64>,
     warned_at: Cell<Option<Instant>>,
+    has_waited: Cell<bool>,
 }
 
 /// An error says why it stopped before the end of the input.
@@ -74,6 +78,7 @@ pub async fn send(
         next_batch: Cell::new(clock::now()),
         rejected: Cell::new(counts.rejected),
         warned_at: Cell::new(None),
+        has_waited: Cell::new(false),
     };
     let senders = &senders;
     let all = join_all((0..senders.parts).map(|part| async move {
@@ -112,7 +117,7 @@ impl BulkSenders<'_> {
         loop {
             tokio::time::sleep(limits::BULK_RUN_RENEWED_EVERY).await;
             // The run stays open for many more attempts.
-            let _ = self.job.admin.client.clone().update_bulk_run(self.job.opening.clone()).await;
+            let _ = self.job.checkpoints.advance().await;
         }
     }
 
@@ -131,6 +136,18 @@ impl BulkSenders<'_> {
         if self.warned_at.get().is_none_or(|at| at.elapsed() >= limits::BULK_NEWS_EVERY) {
             self.warned_at.set(Some(clock::now()));
             self.bar.suspend(|| self.job.out.warn(&text.to_string()));
+        }
+    }
+
+    fn show_reason(&self, number: i64, result: &CallResult) {
+        let waits = result.outcome() == Outcome::NotBegun && result.retry_after.is_some();
+        if waits {
+            if !self.has_waited.replace(true) {
+                let news = "waiting for a method's limit; the run continues as fast as that allows";
+                self.bar.suspend(|| self.job.out.say(news));
+            }
+        } else if !result.reason.is_empty() {
+            self.warn(format_args!("line {number}: {}", result.reason));
         }
     }
 
@@ -165,7 +182,7 @@ impl BulkSenders<'_> {
             let numbers: Vec<_> = batch.iter().map(|it| it.number).collect();
             let calls =
                 batch.iter().map(|it| Call { id: it.id as u64, request: it.request.clone() });
-            match self.call(calls.collect(), concurrency).await {
+            match self.call_with_checkpoint(calls.collect(), concurrency).await {
                 Ok(results) => {
                     // Slow calls get small batches, so that a kill leaves few lines in doubt.
                     (size, breaks) = (2 * self.settle(&mut queue, numbers, results).await?, 0);
@@ -201,10 +218,45 @@ impl BulkSenders<'_> {
         }
     }
 
+    async fn call_with_checkpoint(
+        &self,
+        calls: Vec<Call>,
+        concurrency: u32,
+    ) -> Result<Vec<CallResult>, Failed> {
+        let began_ms = clock::unix_ms();
+        // No line may pass an earlier one that the store has lost.
+        self.job.checkpoints.verify().await?;
+        let results = self.call(calls, concurrency).await?;
+        if results.iter().any(|result| result.outcome() == Outcome::Succeeded)
+            && let Err(failed) = self.confirm_batch(began_ms).await
+        {
+            if self.job.keeps_receipts || failed.code == Some(Code::DataLoss) {
+                return Err(failed);
+            }
+            // Another attempt would run the calls twice, and a restart is likelier than a restore.
+            let notice = format!(
+                "a batch has succeeded without its checkpoint, so the run may not notice if a restore loses that batch: {failed}"
+            );
+            self.bar.suspend(|| self.job.out.warn(&notice));
+            self.job.notices.borrow_mut().push(notice);
+        }
+        Ok(results)
+    }
+
+    async fn confirm_batch(&self, began_ms: u64) -> Result<(), Failed> {
+        self.job.checkpoints.advance().await?;
+        // If this process was suspended, the checkpoint may have gone to a restored store.
+        let age = Duration::from_millis(clock::unix_ms().saturating_sub(began_ms));
+        if age > self.job.args.timeout + limits::BULK_BATCH_GRACE {
+            return Err(Failed::status(Code::DeadlineExceeded, "a checkpoint came too late"));
+        }
+        Ok(())
+    }
+
     async fn call(&self, calls: Vec<Call>, concurrency: u32) -> Result<Vec<CallResult>, Failed> {
-        let BulkJob { args, target, admin, opening, .. } = &self.job;
+        let BulkJob { args, target, admin, checkpoints, .. } = &self.job;
         let mut request = tonic::Request::new(api::CallInBulkRequest {
-            run: opening.run,
+            run: checkpoints.run(),
             service: target.service.name.clone(),
             method: target.method.name.clone(),
             calls,
@@ -224,36 +276,48 @@ impl BulkSenders<'_> {
         results: Vec<CallResult>,
     ) -> Result<usize, Failed> {
         let (now, mut outcomes) = (clock::now(), Vec::new());
-        if let Some((number, result)) =
-            numbers.iter().zip(&results).find(|it| !it.1.reason.is_empty())
-        {
-            self.warn(format_args!("line {number}: {}", result.reason));
+        for (number, result) in numbers.iter().zip(&results) {
+            self.show_reason(*number, result);
         }
         for (number, result) in numbers.into_iter().zip(results).rev() {
             outcomes.extend(queue.settle(number, result, now));
         }
+        for (_, state, reason) in &mut outcomes {
+            if *state == LineState::Succeeded {
+                *reason = self.job.checkpoints.latest().to_string();
+            }
+        }
         self.progress.lock().await.record(&outcomes).await?;
-        let [succeeded, rejected] = [LineState::Succeeded, LineState::Rejected]
-            .map(|state| outcomes.iter().filter(|it| it.1 == state).count());
-        self.bar.inc((succeeded + rejected) as u64);
+        let count = |state| outcomes.iter().filter(|outcome| outcome.1 == state).count();
+        let rejected = count(LineState::Rejected);
+        let ended = count(LineState::Succeeded) + rejected + count(LineState::Dropped);
+        self.bar.inc(ended as u64);
         self.rejected.update(|it| it + rejected as u64);
         if self.rejected.get() > 0 {
             self.bar.set_message(format!("({} rejected)", self.rejected.get()));
         }
         match queue.has_too_many_failures() {
             true => Err(Failed::refused("the run has stopped, because too many lines have failed")),
-            false => Ok(succeeded + rejected),
+            false => Ok(ended),
         }
     }
 }
 
 /// For the failure of a whole batch. The host judges those of its calls.
 fn may_pass(failed: &Failed) -> bool {
-    use Code::{Cancelled, DeadlineExceeded, Internal, ResourceExhausted, Unavailable, Unknown};
+    use Code::{
+        Aborted, Cancelled, DeadlineExceeded, Internal, ResourceExhausted, Unavailable, Unknown,
+    };
     matches!(
         failed.code,
         None | Some(
-            Cancelled | DeadlineExceeded | Internal | ResourceExhausted | Unavailable | Unknown
+            Aborted
+                | Cancelled
+                | DeadlineExceeded
+                | Internal
+                | ResourceExhausted
+                | Unavailable
+                | Unknown
         )
     )
 }

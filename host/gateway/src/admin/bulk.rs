@@ -138,5 +138,6 @@ fn result_of(status: &Status) -> CallResult {
         reason += " (from a forward, after the command itself took effect)";
     }
     let retry_after = status.retry_after().map(stead_proto::time::duration);
-    CallResult { outcome: outcome.into(), reason, retry_after }
+    let dropped = outcome == Outcome::Rejected && status.is_overtaken_by_erasure();
+    CallResult { outcome: outcome.into(), reason, retry_after, dropped }
 }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use crate::entity::endings::erasures::is_erased_after;
-use crate::entity::runner::erased::{gets_failures, note_dropped_call};
+use crate::entity::runner::erased::{gets_failures, is_bulk_line, note_dropped_call};
 use crate::entity::store_errors::unreadable;
 use crate::request::Request;
 use crate::router::Router;
@@ -39,6 +39,9 @@ impl Router {
             return Err(Status::not_found(reason).with_http(410));
         }
         note_dropped_call(journal.metrics(), &request);
+        if is_bulk_line(&request) {
+            return Err(Status::overtaken_by_erasure(&request.method.path));
+        }
         Ok(Bytes::new())
     }
 }

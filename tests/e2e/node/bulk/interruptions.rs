@@ -16,16 +16,16 @@ use stead_tests::postgres::free_port;
 
 use super::{bulk, command, counts, read, says, write};
 
-const RUN: &str = "Ledgers/Run in.csv";
-const PROGRESS: &str = "in.csv.Ledgers.Run.progress";
+pub(super) const RUN: &str = "Ledgers/Run in.csv";
+pub(super) const PROGRESS: &str = "in.csv.Ledgers.Run.progress";
 
-async fn state(host: &Host, id: &str) -> String {
+pub(super) async fn state(host: &Host, id: &str) -> String {
     let reply = host.services.post("/endings.v1.Ledgers/Run", &json!({"id": id})).await.ok();
     reply["text"].as_str().unwrap().into()
 }
 
 /// Each word is a line.
-fn write_lines(host: &Host, lines: &str) {
+pub(super) fn write_lines(host: &Host, lines: &str) {
     write(host, "in.csv", format!("id,steps {lines}").replace(' ', "\n"));
 }
 
@@ -120,6 +120,25 @@ async fn a_call_whose_response_was_lost_is_not_repeated_days_later() {
         }
         assert_eq!(state(&host, "a").await, "paid");
     }
+}
+
+#[tokio::test]
+async fn a_line_for_an_erased_entity_is_dropped_and_is_not_offered_for_mending() {
+    let host = Host::with_guest(GUEST).await;
+    let words = format!("{RUN} --attempts 1");
+    write_lines(&host, "a,emit:1 b,crash");
+    assert_eq!(counts(&bulk(&host, &words).await), [1, 0, 1, 0]);
+    host.stead(&["entity", "erase", "Ledgers", "a", "--yes"]).await.ok();
+    write_lines(&host, "a,emit:1 b,crash a,emit:2 a,emit:3 c,emit:4");
+    let ended = bulk(&host, &format!("{words} --skip-failed")).await;
+    says(&ended, 3, "erased after the run began");
+    assert_eq!(counts(&ended), [2, 1, 0, 0]);
+    assert_eq!(ended.json()["dropped"], 2);
+    assert!(!read(&host, "in.rejected.csv").contains("emit"));
+    let text =
+        host.stead(&["bulk", "Ledgers/Run", host.dir().join("in.csv").to_str().unwrap()]).await;
+    assert_eq!(text.stdout.trim(), "5 lines, 2 succeeded (2 earlier), 1 rejected, 2 dropped");
+    assert_eq!(state(&host, "a").await, "");
 }
 
 #[tokio::test]
