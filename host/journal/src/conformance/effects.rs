@@ -137,6 +137,8 @@ pub async fn delays_effects_gives_them_up_and_retries_them(mut fixture: impl Fix
         |n| OutboxRow { tries: 20, is_dead_letter: true, error: error(), ..row("a", n) };
     assert_eq!(outbox(store).await, std::slice::from_ref(&put_off));
     assert_eq!(store.dead_letters(None, 10).await.unwrap(), [is_dead_letter(2), is_dead_letter(3)]);
+    assert_eq!(store.count_outbox(10).await.unwrap(), 3);
+    assert_eq!(store.count_outbox(2).await.unwrap(), 2);
     assert_eq!(store.count_dead_letters(10).await.unwrap(), 2);
     assert_eq!(store.count_dead_letters(1).await.unwrap(), 1);
     assert_eq!(store.dead_letters(None, 1).await.unwrap(), [is_dead_letter(2)]);

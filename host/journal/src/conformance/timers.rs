@@ -181,6 +181,8 @@ pub async fn reads_connections_apart_from_timers(mut fixture: impl Fixture) {
     let store = fixture.store();
     let a = Address::new("carts", "a");
     assert_eq!(store.timers_of(&a, 9).await.unwrap(), [row("a", "y", 2, 2)]);
+    assert_eq!(store.count_timers(9).await.unwrap(), 2);
+    assert_eq!(store.count_timers(1).await.unwrap(), 1);
     assert_eq!(store.connections_of(&a, "", 1).await.unwrap(), [row("a", "x", never, 1)]);
     assert_eq!(store.connections_of(&a, "x", 9).await.unwrap(), [row("a", "z", never, 3)]);
     let shards = batch.map(|write| write.fence.shard);

@@ -176,6 +176,10 @@ impl OutboxStore for MemoryStore {
         Ok(self.state()?.side_tables.effects(after, limit, is_wanted))
     }
 
+    async fn count_outbox(&self, limit: usize) -> Result<usize, StoreError> {
+        Ok(self.state()?.side_tables.outbox.len().min(limit))
+    }
+
     async fn count_dead_letters(&self, limit: usize) -> Result<usize, StoreError> {
         Ok(self.dead_letters(None, limit).await?.len())
     }
@@ -257,6 +261,12 @@ impl TimerStore for MemoryStore {
         rows.sort_by_key(|row| row.due_ms);
         rows.truncate(limit);
         Ok(rows)
+    }
+
+    async fn count_timers(&self, limit: usize) -> Result<usize, StoreError> {
+        let state = self.state()?;
+        let rows = state.side_tables.timers.values();
+        Ok(rows.filter(|row| row.timer.due_ms < CONNECTION_DUE_MS).take(limit).count())
     }
 
     async fn timers_put_off(

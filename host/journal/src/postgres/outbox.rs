@@ -51,6 +51,13 @@ impl OutboxStore for PgStore {
         effects(&self.0.readers, query).await
     }
 
+    async fn count_outbox(&self, limit: usize) -> Result<usize, StoreError> {
+        let count =
+            "SELECT count(*) FROM (SELECT 1 FROM outbox ORDER BY shard_id, effect LIMIT $1) o";
+        let rows = rows(&self.0.listers, sqlx::query(count).bind(number(limit as u64))).await?;
+        Ok(rows.first().map_or(Ok(0), |row| get::<i64>(row, 0))? as usize)
+    }
+
     async fn count_dead_letters(&self, limit: usize) -> Result<usize, StoreError> {
         let count =
             "SELECT count(*) FROM (SELECT 1 FROM outbox WHERE parked ORDER BY effect LIMIT $1) d";

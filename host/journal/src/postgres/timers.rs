@@ -6,7 +6,7 @@ use sqlx::postgres::PgRow;
 use crate::error::StoreError;
 use crate::limits::ROWS_READ_BYTES_MAX;
 use crate::postgres::inner::{Inner, PgStore};
-use crate::postgres::query::{rows, shard_numbers};
+use crate::postgres::query::{get, rows, shard_numbers};
 use crate::store::{CONNECTION_DUE_MS, DueTimer, TimerOrigin, TimerRow, TimerStore};
 use crate::stored_row::{StoredRow, due_timer, number, timer_row};
 use stead_common::{Address, Shard};
@@ -29,6 +29,16 @@ impl TimerStore for PgStore {
             query.bind(shard_numbers(shards)).bind(number(until_ms)).bind(number(limit as u64));
         let found = rows(&self.0.listers, query).await?;
         found.iter().map(due_timer).collect()
+    }
+
+    async fn count_timers(&self, limit: usize) -> Result<usize, StoreError> {
+        let query = sqlx::query(
+            "SELECT count(*) FROM ( \
+                SELECT 1 FROM timer WHERE due_ms < $1 ORDER BY shard_id, due_ms LIMIT $2) t",
+        );
+        let query = query.bind(number(CONNECTION_DUE_MS)).bind(number(limit as u64));
+        let rows = rows(&self.0.listers, query).await?;
+        Ok(rows.first().map_or(Ok(0), |row| get::<i64>(row, 0))? as usize)
     }
 
     async fn timers_put_off(

@@ -38,6 +38,12 @@ impl OutboxStore for SqliteStore {
         effects(&self.0.readers, query).await
     }
 
+    async fn count_outbox(&self, limit: usize) -> Result<usize, StoreError> {
+        let count = "SELECT count(*) FROM (SELECT 1 FROM outbox LIMIT ? + 0)";
+        let row = self.0.readers.one(sqlx::query(count).bind(limit as i64)).await?;
+        Ok(get::<i64>(&row, 0)? as usize)
+    }
+
     async fn count_dead_letters(&self, limit: usize) -> Result<usize, StoreError> {
         let count = "SELECT count(*) FROM (SELECT 1 FROM outbox WHERE parked LIMIT ? + 0)";
         let row = self.0.readers.one(sqlx::query(count).bind(limit as i64)).await?;

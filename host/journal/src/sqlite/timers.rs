@@ -7,7 +7,7 @@ use crate::error::StoreError;
 use crate::limits::ROWS_READ_BYTES_MAX;
 use crate::sqlite::entities::resolve;
 use crate::sqlite::inner::{Inner, SqliteStore};
-use crate::sqlite::readers::{Readers, SqliteQuery, json_list};
+use crate::sqlite::readers::{Readers, SqliteQuery, get, json_list};
 use crate::store::{CONNECTION_DUE_MS, DueTimer, TimerOrigin, TimerRow, TimerStore};
 use crate::stored_row::{StoredRow, due_timer, number, timer_row};
 use stead_common::{Address, Shard};
@@ -29,6 +29,13 @@ impl TimerStore for SqliteStore {
         .bind(json_list(shards))
         .bind(limit as i64);
         self.0.listers.all(query).await?.iter().map(due_timer).collect()
+    }
+
+    async fn count_timers(&self, limit: usize) -> Result<usize, StoreError> {
+        let count = "SELECT count(*) FROM (SELECT 1 FROM timer WHERE due_ms < ? LIMIT ? + 0)";
+        let query = sqlx::query(count).bind(number(CONNECTION_DUE_MS)).bind(limit as i64);
+        let row = self.0.readers.one(query).await?;
+        Ok(get::<i64>(&row, 0)? as usize)
     }
 
     async fn timers_put_off(

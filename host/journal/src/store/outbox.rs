@@ -119,6 +119,9 @@ pub trait OutboxStore {
         limit: usize,
     ) -> Result<Vec<OutboxRow>, StoreError>;
 
+    /// How many effects all shards have, dead letters included, or `limit` if they have more.
+    async fn count_outbox(&self, limit: usize) -> Result<usize, StoreError>;
+
     /// How many dead letters all shards have, or `limit` if they have more.
     async fn count_dead_letters(&self, limit: usize) -> Result<usize, StoreError>;
 

@@ -183,6 +183,9 @@ pub trait TimerStore {
         limit: usize,
     ) -> Result<Vec<DueTimer>, StoreError>;
 
+    /// How many timers all shards have, without connections, or `limit` if they have more.
+    async fn count_timers(&self, limit: usize) -> Result<usize, StoreError>;
+
     /// Timers of these shards that wait longer than they should, perhaps: they failed, or they have a duration or repeat,
     /// and the clock was later than `now_ms` when they were set. At most `limit`.
     async fn timers_put_off(

@@ -111,6 +111,8 @@ async fn use_store(opened: &Opened, round: u64) {
     store.ends_of(&[Shard(0)]).await.unwrap();
     store.group_positions("g").await.unwrap();
     store.outbox(&[Shard(0)], None, 1).await.unwrap();
+    store.count_outbox(2).await.unwrap();
+    store.count_timers(2).await.unwrap();
     store.count_dead_letters(2).await.unwrap();
     store.dead_letters(None, 2).await.unwrap();
     assert!(store.effect(new_effect.id).await.unwrap().is_some());
