@@ -58,7 +58,7 @@ pub const HEAVY_ENTITIES_TOLD_MAX: usize = 1_000;
 pub const HEAVY_ENTITIES_TOLD_DEFAULT: usize = 20;
 
 // The overview.
-/// Dead letters, and workflows of one type in one state.
+/// Dead letters, effects, timers, and workflows of one type.
 pub const OVERVIEW_COUNTED_MAX: usize = 1_000;
 /// Failed workflows are told if they began within this time. Their rows are read, so fewer are counted.
 pub const FAILED_WORKFLOWS_TOLD_FOR: Duration = Duration::from_secs(24 * 60 * 60);

@@ -10,12 +10,14 @@ mod failures;
 mod finding;
 mod groups;
 mod node;
+mod waiting;
 mod work;
 
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _, join_all};
 use stead_proto::admin::v1 as api;
+use stead_proto::time;
 
 use crate::Admin;
 use crate::limits::{OVERVIEW_CHECK_MAX, OVERVIEW_NODE_CHECK_MAX};
@@ -33,9 +35,10 @@ impl Admin {
             ("workflows", self.check_workflows().boxed()),
             ("consumers and views", self.check_groups().boxed()),
             ("subscriptions", self.check_subscriptions().boxed()),
+            ("waiting work", self.check_waiting_work().boxed()),
         ];
         let stored = stored.map(|(part, check)| checked(part, OVERVIEW_CHECK_MAX, check));
-        let ask = |node| async move { (node, self.findings_of(node).await) };
+        let ask = |node| async move { (node, self.overview_of(node).await) };
         let others = self.other_nodes().into_iter().map(ask);
         let (stored, own, others) =
             tokio::join!(join_all(stored), self.own_findings(), join_all(others));
@@ -46,16 +49,20 @@ impl Admin {
         findings.extend(self.cluster_status().iter().flat_map(cluster::members_and_shards));
         finding::merge(&mut findings, &self.node_id(), own);
         let mut nodes = 1;
+        let mut starts = vec![time::timestamp(self.facts.started_at_ms)];
         for (node, response) in others {
             match response {
                 Ok(theirs) => {
                     nodes += 1;
-                    finding::merge(&mut findings, &node.to_string(), theirs);
+                    starts.extend(theirs.dropped_since_time);
+                    let found = theirs.findings.into_iter().chain(theirs.waiting);
+                    finding::merge(&mut findings, &node.to_string(), found.map(Finding).collect());
                 }
                 Err(status) => findings.push(cluster::silent(node, &status)),
             }
         }
-        Ok(self.overview(findings, nodes))
+        let dropped_since_time = starts.into_iter().max_by_key(|at| (at.seconds, at.nanos));
+        Ok(api::Overview { dropped_since_time, ..self.overview(findings, nodes) })
     }
 
     /// The findings of this node alone, for the node that collects the cluster's overview.
@@ -71,6 +78,7 @@ impl Admin {
         );
         findings.extend(secrets);
         findings.extend(self.check_stalls());
+        findings.extend(self.check_limits());
         findings.extend(dropped::findings(&self.metrics));
         findings.extend(self.check_overdue_work());
         findings.extend(self.check_crashed_entities());
@@ -81,21 +89,27 @@ impl Admin {
         findings
     }
 
-    async fn findings_of(&self, node: NodeId) -> Result<Vec<Finding>, Status> {
+    async fn overview_of(&self, node: NodeId) -> Result<api::Overview, Status> {
         match self.answer_of::<api::Overview>(node, "GetOverview", &()).await {
-            Ok(overview) => Ok(overview.findings.into_iter().map(Finding).collect()),
-            Err(status) if status.code == Code::Unimplemented => self.check_older_node(node).await,
-            Err(status) => Err(status),
+            Err(status) if status.code == Code::Unimplemented => {
+                let found = self.check_older_node(node).await?;
+                let findings = found.into_iter().map(|finding| finding.0).collect();
+                Ok(api::Overview { findings, ..Default::default() })
+            }
+            response => response,
         }
     }
 
     fn overview(&self, mut findings: Vec<Finding>, nodes: u32) -> api::Overview {
+        let waiting = waiting::take(&mut findings);
         findings.sort_by_key(|finding| !finding.is_problem());
         api::Overview {
             needs_operator: findings.iter().any(Finding::is_problem),
             findings: findings.into_iter().map(|finding| finding.0).collect(),
             revision: self.registry.live().revision.0,
             nodes,
+            waiting,
+            dropped_since_time: Some(time::timestamp(self.facts.started_at_ms)),
         }
     }
 }

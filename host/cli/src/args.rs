@@ -78,7 +78,7 @@ pub enum CliCommand {
     Try(TryArgs),
     /// Write histories of real entities to files, for unit tests.
     Fixtures(FixturesArgs),
-    /// Say whether anything is wrong: dead letters, workflows, consumers, nodes.
+    /// Say whether anything is wrong, and which work waits or was dropped.
     #[command(after_help = STATUS_HELP)]
     Status(AdminPort),
     /// Show what functions print, and why they crash.

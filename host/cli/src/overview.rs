@@ -8,6 +8,7 @@ use crate::admin::{AdminApi, AdminConnection};
 use crate::args::AdminPort;
 use crate::failed::Failed;
 use crate::output::{Printer, Tone, printable};
+use crate::render;
 use stead_common::Code;
 
 /// As `stead cluster status` shows them.
@@ -22,14 +23,23 @@ pub async fn run(port: &AdminPort, out: &Printer) -> Result<(), Failed> {
         }
         response => response?,
     };
+    let dropped_since = render::time(overview.dropped_since_time.as_ref());
     out.json(&json!({
         "needs_operator": overview.needs_operator,
         "revision": overview.revision,
         "nodes": overview.nodes,
         "findings": overview.findings.iter().map(rendered).collect::<Value>(),
+        "waiting": overview.waiting.iter().map(rendered).collect::<Value>(),
+        "dropped_since_time": dropped_since,
     }));
     for finding in &overview.findings {
         out.text(&described(finding, out));
+    }
+    for work in &overview.waiting {
+        out.text(&format!("waiting: {}", printable(&work.summary)));
+    }
+    if let Some(since) = dropped_since {
+        out.text(&format!("each node counts dropped work since its start (the latest: {since})"));
     }
     if overview.needs_operator {
         let problems = overview.findings.iter().filter(|finding| is_problem(finding));

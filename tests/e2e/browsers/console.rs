@@ -226,7 +226,10 @@ async fn entities_that_crashed_are_listed() {
 async fn a_dead_letter_is_shown_with_its_request() {
     let host = Options::default().argument("--effect-tries=1").start().await;
     host.deploy("tck-model").await;
-    assert_eq!(host.stead(&["status"]).await.ok().stdout, "nothing is wrong: 1 node, revision 1\n");
+    let calm = host.stead(&["status"]).await.ok().stdout;
+    let (since, verdict) = calm.split_once('\n').expect("two lines");
+    assert!(since.starts_with("each node counts dropped work since its start"), "{calm}");
+    assert_eq!(verdict, "nothing is wrong: 1 node, revision 1\n");
     let actions = [effect("invoice", &[crash()])];
     host.services.post("/tck/model/eventsourced/e", &json!({ "actions": actions })).await.ok();
     let letter = eventually("there is a dead letter", async || {

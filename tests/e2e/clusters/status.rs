@@ -32,6 +32,7 @@ async fn every_node_knows_the_cluster() {
             && status["revision"] == 1;
         has_looked && members.len() == 3 && members.iter().filter(met).count() == 3
     };
+    let mut dropped_since = BTreeSet::new();
     for node in cluster.up() {
         let host = cluster.host(node);
         let status = until("gossip", PATIENCE, async || status(host).await, met).await;
@@ -53,8 +54,11 @@ async fn every_node_knows_the_cluster() {
         assert!(text.contains("(this)") && text.contains("hall-7"), "{text}");
         assert_eq!(text.matches("active").count(), 3, "{text}");
         host.problems_become("").await;
-        assert_eq!(host.admin.get("/v1/overview").await.ok()["nodes"], 3);
+        let overview = host.admin.get("/v1/overview").await.ok();
+        assert_eq!(overview["nodes"], 3);
+        dropped_since.insert(overview["droppedSinceTime"].as_str().expect("a time").to_owned());
     }
+    assert_eq!(dropped_since.len(), 1, "all name the same start: {dropped_since:?}");
 
     cluster.kill(2);
     assert!(!cluster.host(0).findings("problem").await.is_empty(), "it is silent, or missing");

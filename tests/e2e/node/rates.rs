@@ -81,6 +81,30 @@ async fn a_daily_limit_holds_across_a_kill_until_a_deploy_raises_it() {
 }
 
 #[tokio::test]
+async fn status_shows_waiting_work_and_since_when_it_counts_drops() {
+    let (host, provider) = start().await;
+    send(&host.services, "shop", "ada", "Remind", 5).await;
+    becomes("the requests", 2, async || provider.ids("").len()).await;
+    start_checkout(&host.services, "step", "ada", "Remind").await;
+    let lines = async || {
+        let text = host.stead(&["status"]).await.ok().stdout;
+        let lines = text.lines().filter_map(|line| line.strip_prefix("waiting: "));
+        lines.collect::<Vec<_>>().join("; ")
+    };
+    let expected = "effects and steps: 4; calls behind the limit of rates.v1.Payments/Remind: 4; \
+                    open workflows of rates.v1.Checkouts: 1";
+    becomes("the waiting work", expected.to_owned(), lines).await;
+
+    let status = async |host: &Host| host.stead(&["status", "--format", "json"]).await.ok().json();
+    let before = status(&host).await;
+    let host = host.kill_and_restart().await;
+    let after = status(&host).await;
+    assert_eq!(after["waiting"][0]["subject"], "effects", "{after}");
+    assert_eq!(after["waiting"][0]["count"], 4, "{after}");
+    assert_ne!(after["dropped_since_time"], before["dropped_since_time"]);
+}
+
+#[tokio::test]
 async fn a_backlog_delays_no_other_value_or_method_and_no_value_is_stored() {
     let (host, provider) = start().await;
     // More bytes than the effects of an entity type may have in memory.

@@ -8,6 +8,8 @@ use stead_common::text;
 
 /// Each node counts its own, so findings of this kind add up. Their summary ends with the count.
 pub const DROPPED_WORK: &str = "dropped_work";
+/// Findings of this kind add up in the same way.
+pub const WAITING_WORK: &str = "waiting_work";
 
 /// Builds the message of the admin API, which describes the fields.
 #[derive(Clone, Debug)]
@@ -118,7 +120,7 @@ pub fn merge(all: &mut Vec<Finding>, node_id: &str, of_node: Vec<Finding>) {
         let at = known.unwrap_or(all.len());
         if known.is_none() {
             all.push(finding);
-        } else if finding.0.kind == DROPPED_WORK {
+        } else if finding.0.kind == DROPPED_WORK || finding.0.kind == WAITING_WORK {
             all[at].add(finding.0.count);
         }
         let nodes = &mut all[at].0.node_ids;

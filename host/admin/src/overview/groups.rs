@@ -4,6 +4,7 @@ use crate::Admin;
 use crate::errors::from_store;
 use crate::limits::BLOCKED_CONSUMER_ATTEMPTS_MIN;
 use crate::overview::finding::{Finding, FoundCount};
+use crate::overview::waiting;
 use stead_common::{Seq, Status, text};
 use stead_runtime::consumer::GroupStatus;
 
@@ -13,13 +14,18 @@ const PAGE: &str = "consumers";
 impl Admin {
     pub(super) async fn check_groups(&self) -> Result<Vec<Finding>, Status> {
         let groups = self.consumers.status().await.map_err(from_store)?;
-        Ok(groups.iter().flat_map(of_group).collect())
+        let mut findings: Vec<Finding> = groups.iter().flat_map(of_group).collect();
+        findings.extend(groups.iter().filter_map(unread_events));
+        Ok(findings)
     }
 
     pub(super) async fn check_subscriptions(&self) -> Result<Vec<Finding>, Status> {
         let mut findings = Vec::new();
         for subscription in self.topics.status().await.map_err(from_store)? {
             let group = &*subscription.group;
+            let unread = FoundCount::exact(subscription.behind as usize);
+            let pieces = format!("messages for {group}");
+            findings.extend(waiting::finding(&format!("messages/{group}"), &pieces, unread));
             // The pause is the fault of every subscription, and has a finding of its own.
             if let Some(fault) = &subscription.fault
                 && !self.journal.pause().is_on()
@@ -79,6 +85,16 @@ fn of_group(status: &GroupStatus) -> Vec<Finding> {
         findings.push(listed(finding, group));
     }
     findings
+}
+
+fn unread_events(status: &GroupStatus) -> Option<Finding> {
+    if status.live.is_none() || status.is_progress_unknown {
+        return None;
+    }
+    let group = &*status.group;
+    let pieces = format!("events of any journal that {group} has not reached");
+    let unread = FoundCount::exact(status.behind as usize);
+    waiting::finding(&format!("events/{group}"), &pieces, unread)
 }
 
 fn of_laggards(status: &GroupStatus) -> Option<Finding> {
@@ -149,6 +165,9 @@ mod tests {
         };
         change(&mut view);
         let findings = of_group(&view);
+        let is_counted = view.live.is_some() && !view.is_progress_unknown;
+        let unread = unread_events(&view).map(|finding| finding.0.count);
+        assert_eq!(unread, is_counted.then_some(7));
         findings.iter().map(|finding| (finding.0.kind.clone(), finding.is_problem())).collect()
     }
 

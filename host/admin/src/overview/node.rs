@@ -51,7 +51,7 @@ impl Admin {
         let summary = format!("nodes of Stead {} could be checked only in part", node.version);
         let older = Finding::notice("older_nodes", summary)
             .subject(&node.version)
-            .detail("they do not report overdue work, stalled consumers, failed commits or crashed entities")
+            .detail("they do not report overdue or dropped work, calls behind limits, stalled consumers, failed commits or crashed entities")
             .advice("finish the rolling update")
             .command("stead cluster status")
             .page("cluster");
