@@ -115,7 +115,7 @@ async fn skip(rig: &Rig, cell: Cell) -> Refusal {
 }
 
 async fn restore(rig: &mut Rig, erased: &[Cell]) -> Refusal {
-    // A progress file does not know of a restore, so the runs only continue afterwards.
+    // The runs only continue afterwards. The model has runs whose lines a restore loses.
     rig.interrupt_bulk_runs().await;
     let backup = rig.path("backup");
     rig.store(&["backup", &backup]).await.ok();

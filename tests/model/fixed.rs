@@ -42,6 +42,20 @@ fn a_workflow_that_ends_between_two_runs_drops_no_step() {
 }
 
 #[test]
+fn a_bulk_run_repeats_the_lines_that_a_restore_has_lost() {
+    // The model takes no backup before the subscription has a position.
+    let text = "set STEAD_TEST_SMALL_LIMITS 1
+        set STEAD_PURGE_AFTER 0s
+        set STEAD_EFFECT_TRIES 4
+        1 message
+        2 wait 2s
+        3 bulk slow
+        4 backup
+        5 restore-backup";
+    check(StoreKind::Sqlite, "restored-bulk", &History::parse(text).expect("a history"), 0);
+}
+
+#[test]
 fn the_seeds_contain_every_operation() {
     for name in operations().map(|operation| operation.name) {
         let has_it = |store, seed: &u64| {

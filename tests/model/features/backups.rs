@@ -59,6 +59,8 @@ fn backup(world: &mut World, _: &[&str]) {
 
 fn restore(world: &mut World, _: &[&str]) {
     let Some(Backup { file, expected, erased }) = world.backup.take() else { return };
+    // Their progress files then have successes that the backup lacks.
+    super::bulk::continue_all(world);
     super::connections::forget_visitors(world);
     let lost = std::mem::replace(&mut world.expected, expected);
     if world.nodes.postgres.is_some() {
@@ -95,9 +97,9 @@ fn restore_single_node(nodes: &mut Nodes, file: &Path) {
 
 fn restore_cluster(nodes: &mut Nodes, file: &Path) {
     let log = nodes.new_path();
-    let admin = nodes.host().admin.base();
-    output(nodes.stead(&["erasures", "export"]).arg(&log).env("STEAD_ADMIN_URL", admin));
     nodes.stop_all("kill");
+    let (_, old_url) = nodes.postgres.as_ref().expect("the store is PostgreSQL");
+    output(nodes.stead(&["erasures", "export", "--store", old_url]).arg(&log));
     let (server, url) = nodes.postgres.as_mut().expect("the store is PostgreSQL");
     *url = server.database();
     output(server.client("psql").args(["-X", "-v", "ON_ERROR_STOP=1", url, "-f"]).arg(file));

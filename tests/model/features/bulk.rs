@@ -1,4 +1,4 @@
-//! Runs of `stead bulk` that are killed, and continued after the last step.
+//! Runs of `stead bulk` that are killed, and continued before a restore and after the last step.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -20,7 +20,7 @@ pub const FEATURE: Feature = Feature {
     operations: &[Operation {
         name: "bulk",
         weight: 1,
-        arguments: &[OneOf("whole killed killed")],
+        arguments: &[OneOf("whole killed slow")],
         then: "kill outage",
         run: begin,
     }],
@@ -59,6 +59,10 @@ fn begin(world: &mut World, arguments: &[&str]) {
         output(&mut command);
         return;
     }
+    if arguments[0] == "slow" {
+        // The kill then always leaves lines unsent.
+        command.args(["--rate=1/h", "--concurrency=1"]);
+    }
     let mut running =
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
     let start = Instant::now();
@@ -68,7 +72,7 @@ fn begin(world: &mut World, arguments: &[&str]) {
     running.kill().and_then(|()| running.wait()).expect("it ends");
 }
 
-fn continue_all(world: &mut World) {
+pub fn continue_all(world: &mut World) {
     for run in runs(world) {
         output(&mut command(world, &file(world, &run)));
     }
