@@ -289,9 +289,14 @@ impl BulkCommand<'_> {
             self.check_neighbours(&known).await?;
             if let Some(rival) = &known.rival {
                 return Err(Failed::refused(format!(
-                    "there is an unfinished run of {rival}; continue that one, or pass --again to make every call again"
+                    "there is an unfinished run of {rival}; continue that one, or pass --again to make every call again, which gives that run up"
                 )));
             }
+        }
+        if run.store == 0
+            && let Some(rival) = &known.rival
+        {
+            self.notice(format!("--again gives up the unfinished run of {rival}"));
         }
         if run.store != 0 && run.store != known.store {
             return Err(Failed::refused(format!(
@@ -371,7 +376,8 @@ impl BulkCommand<'_> {
                 })
             } else {
                 known.rival.is_some().then(|| {
-                    format!("{name} has an unfinished run of {}; continue that one", run.definition)
+                    let other = &run.definition;
+                    format!("{name} has an unfinished run of {other}, which a new run would give up; continue that one")
                 })
             };
             if let Some(advice) = advice {
