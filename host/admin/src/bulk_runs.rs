@@ -5,10 +5,15 @@ use stead_proto::admin::v1::update_bulk_run_request::Change;
 
 use crate::Admin;
 use crate::errors::from_store;
-use crate::limits::{BULK_DESCRIPTION_BYTES_MAX, BULK_RUN_KEPT, BULK_RUNS_MAX};
+use crate::limits::{
+    BULK_DESCRIPTION_BYTES_MAX, BULK_RUN_KEPT, BULK_RUNS_ASIDE_MAX, BULK_RUNS_MAX,
+};
 use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::{Status, clock, text};
 use stead_runtime::receipt_sweep::{BulkRuns, OpenBulkRun};
+
+/// The task of a run that was set aside. It is no new field, because nodes of 0.2.0 would drop that.
+const SET_ASIDE: u64 = u64::MAX;
 
 impl Admin {
     /// In milliseconds since 1970. 0 if it is not known.
@@ -78,8 +83,9 @@ fn description_of(runs: &BulkRuns, run: u64) -> Option<String> {
 fn open(runs: &mut BulkRuns, run: u64, task: u64, description: &str) -> Result<(), Status> {
     let continued = runs.open.iter().find(|open| open.run == run);
     let began_ms = continued.map_or_else(clock::unix_ms, |open| open.began_ms);
-    runs.open.retain(|it| it.run != run && it.task != task);
-    if runs.open.len() >= BULK_RUNS_MAX {
+    runs.open.retain(|other| other.run != run);
+    set_rival_aside(runs, task, description);
+    if runs.open.iter().filter(|other| other.task != SET_ASIDE).count() >= BULK_RUNS_MAX {
         return Err(Status::failed_precondition(format!(
             "{BULK_RUNS_MAX} bulk runs are unfinished, which is the limit; finish one, such as {}",
             runs.open[0].description
@@ -91,4 +97,31 @@ fn open(runs: &mut BulkRuns, run: u64, task: u64, description: &str) -> Result<(
     let until_ms = clock::unix_ms() + BULK_RUN_KEPT.as_millis() as u64;
     runs.open.push(OpenBulkRun { run, task, description: description.into(), until_ms, began_ms });
     Ok(())
+}
+
+/// The run of another job may still be sending, and would take the loss of its checkpoint for a restore. So it stays
+/// open, but is nobody's rival until its next checkpoint.
+fn set_rival_aside(runs: &mut BulkRuns, task: u64, description: &str) {
+    let own_job = job_of(description);
+    let mut kept = 0;
+    // The runs that were written last come first.
+    runs.open.reverse();
+    runs.open.retain_mut(|other| {
+        if other.task != task && other.task != SET_ASIDE {
+            return true;
+        }
+        let job = job_of(&other.description);
+        if job.is_none() || job == own_job {
+            return false;
+        }
+        other.task = SET_ASIDE;
+        kept += 1;
+        kept <= BULK_RUNS_ASIDE_MAX
+    });
+    runs.open.reverse();
+}
+
+/// The words that all runs of one command share. None for a run without checkpoints.
+fn job_of(description: &str) -> Option<&str> {
+    description.rsplit_once(", at checkpoint ").map(|(job, _)| job)
 }

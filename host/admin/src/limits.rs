@@ -95,6 +95,8 @@ pub const EXPORTED_ENTITY_BYTES_MAX: usize = 16 * MIB;
 // Bulk runs.
 /// Runs of `stead bulk` that have begun and not ended.
 pub const BULK_RUNS_MAX: usize = 1_000;
+/// Unfinished bulk runs that stay open although another has begun with `--again`. The one that is idle longest goes first.
+pub const BULK_RUNS_ASIDE_MAX: usize = 100;
 /// An interrupted run holds its receipts for so long.
 pub const BULK_RUN_KEPT: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 pub const BULK_DESCRIPTION_BYTES_MAX: usize = 512;

@@ -265,8 +265,11 @@ impl BulkCommand<'_> {
 
     fn update(&self, run: &SavedRun, change: Change) -> api::UpdateBulkRunRequest {
         let path = std::path::absolute(&self.files.progress).unwrap_or_default();
+        // Jobs on different machines may have the same path, and a long path is clipped.
+        let job = xxh3_64(format!("{} {}", run.definition, path.display()).as_bytes()) as u32;
+        let method = self.target.name();
         let description =
-            format!("{} with the progress file {}", self.target.name(), path.display());
+            format!("{method} (job {job:08x}) with the progress file {}", path.display());
         api::UpdateBulkRunRequest {
             run: run.id,
             change: change.into(),
@@ -289,14 +292,9 @@ impl BulkCommand<'_> {
             self.check_neighbours(&known).await?;
             if let Some(rival) = &known.rival {
                 return Err(Failed::refused(format!(
-                    "there is an unfinished run of {rival}; continue that one, or pass --again to make every call again, which gives that run up"
+                    "there is an unfinished run of {rival}; continue that one, or pass --again to make every call again"
                 )));
             }
-        }
-        if run.store == 0
-            && let Some(rival) = &known.rival
-        {
-            self.notice(format!("--again gives up the unfinished run of {rival}"));
         }
         if run.store != 0 && run.store != known.store {
             return Err(Failed::refused(format!(
@@ -377,7 +375,7 @@ impl BulkCommand<'_> {
             } else {
                 known.rival.is_some().then(|| {
                     let other = &run.definition;
-                    format!("{name} has an unfinished run of {other}, which a new run would give up; continue that one")
+                    format!("{name} has an unfinished run of {other}; continue that one")
                 })
             };
             if let Some(advice) = advice {

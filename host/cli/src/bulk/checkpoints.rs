@@ -83,6 +83,7 @@ impl<'a> RunCheckpoints<'a> {
         Ok(known)
     }
 
+    /// The host tells jobs apart by the words before this label.
     fn label(&self) -> String {
         format!(", at checkpoint {:x}-", self.run())
     }

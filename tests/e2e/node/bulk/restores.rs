@@ -51,6 +51,50 @@ async fn lost_lines_are_sent_again_once_and_in_order() {
 }
 
 #[tokio::test]
+async fn overlapping_jobs_of_one_method_both_finish_and_notice_a_restore() {
+    let host = Host::with_guest(GUEST).await;
+    write_lines(&host, "a,emit:0 b,emit:0");
+    bulk(&host, RUN).await.ok();
+    let job = |mark: &str| format!("Ledgers/Run --entities --set steps=emit:{mark}");
+    let states = async |host: &Host| [state(host, "a").await, state(host, "b").await];
+    for mark in ["1", "2"] {
+        let words = format!("bulk {} --again --rate 1/h --concurrency 1", job(mark));
+        let mut running = command(&host, &words).spawn().unwrap();
+        becomes("the first line", true, async || states(&host).await.concat().contains(mark)).await;
+        running.kill().await.unwrap();
+    }
+    back_up(&host, "during").await;
+    let finish = async |host: &Host| {
+        for mark in ["1", "2"] {
+            bulk(host, &job(mark)).await.ok();
+        }
+        assert_eq!(states(host).await, ["012", "012"]);
+    };
+    finish(&host).await;
+    finish(&restore(host, "during").await).await;
+}
+
+#[tokio::test]
+async fn abandoned_runs_neither_pile_up_nor_block_later_ones() {
+    let host = Options::default().start().await;
+    let update = async |change: &str, run: u64, job: u64| {
+        let description = format!("job {job}, at checkpoint {run:x}-1");
+        let request = json!({"change": change, "task": "7", "description": description});
+        host.admin.post(&format!("/v1/bulk-runs/{run}:update"), &request).await.ok()
+    };
+    let is_open = async |run: u64| update("NONE", run, 0).await["open"] == true;
+    for (run, job) in [(1, 1), (2, 2), (3, 1)] {
+        update("OPEN", run, job).await;
+    }
+    assert_eq!([is_open(1).await, is_open(2).await], [false, true]);
+    for run in 4..=103 {
+        update("OPEN", run, run).await;
+    }
+    assert_eq!([is_open(2).await, is_open(3).await], [false, true]);
+    assert!(update("CLOSE", 103, 103).await["rival"].is_null());
+}
+
+#[tokio::test]
 async fn a_run_stops_where_it_cannot_repeat_lost_lines_safely() {
     let host = Host::with_guest(GUEST).await;
     host.admin.post("/v1/bulk-runs/1:update", &json!({"change": "OPEN"})).await.ok();
