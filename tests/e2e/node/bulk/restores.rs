@@ -13,14 +13,14 @@ use super::interruptions::{PROGRESS, RUN, state, write_lines};
 use super::{bulk, command, counts, says};
 
 async fn back_up(host: &Host, file: &str) {
-    cli::run(command(host, &format!("store backup {file} --data")).arg(host.data())).await.ok();
+    cli::run(&mut command(host, &format!("store backup {file} --data data"))).await.ok();
 }
 
 async fn restore(host: Host, file: &str) -> Host {
-    let mut restore = command(&host, &format!("store restore {file} --data"));
+    let mut restore = command(&host, &format!("store restore {file} --data data"));
     let stopped = host.kill();
     std::fs::remove_dir_all(stopped.data()).unwrap();
-    cli::run(restore.arg(stopped.data())).await.ok();
+    cli::run(&mut restore).await.ok();
     stopped.start().await
 }
 
