@@ -1,5 +1,7 @@
 //! Packs the static folder of a project into a section of its module.
 
+mod leftovers;
+mod links;
 mod listeners;
 mod private;
 mod script_tokens;
@@ -104,6 +106,13 @@ pub fn root(project: &Path, folder: &Path) -> anyhow::Result<PathBuf> {
 /// The files to watch for changes. It reads none of them.
 pub fn list(root: &Path) -> anyhow::Result<FolderListing> {
     walk(root, &mut PrivateFiles::default())
+}
+
+/// Further files to watch, because they decide which files are published. Some may not exist.
+pub fn rule_files(project: &Path, root: &Path) -> Vec<PathBuf> {
+    let mut files = wrangler::configurations(project, root);
+    files.push(root.join(private::IGNORE_FILE));
+    files
 }
 
 /// Leaves out what is hidden, and refuses all else that cannot be served.

@@ -340,6 +340,7 @@ async fn a_worker_in_the_syntax_of_a_service_worker_is_left_out_or_has_a_warning
     }
     site.write("wrangler.toml", "main = 'dist/worker.js'");
     site.write("dist/wrangler.jsonc", r#"{ /* the entry */ "main": "./second.js", }"#);
+    site.write("dist/index.html", "<script>start('offline.js')</script>");
     site.write("dist/cron.js", "addEventListener('scheduled', run)");
     site.write("dist/offline.js", format!("{listener} oninstall = () => keep(['edge.js'])"));
     site.write("dist/start.js", "navigator.serviceWorker.register('/app/service-worker.js?v=2')");
@@ -349,6 +350,48 @@ async fn a_worker_in_the_syntax_of_a_service_worker_is_left_out_or_has_a_warning
     }
     assert!(said.contains("edge.js\" is published, but may be"), "{said}");
     assert!(!said.contains("service-worker.js") && !said.contains("offline.js"), "{said}");
+}
+
+#[tokio::test]
+async fn no_namesake_copy_or_stage_publishes_a_worker_in_silence() {
+    let site = Site::new("");
+    let listener = "addEventListener('fetch', answer)";
+    let private = [
+        ("worker.js", listener),
+        ("worker.js.bak", listener),
+        ("worker.js~", listener),
+        ("split.js", ""),
+        ("wrangler.staging.toml", "env.staging.main = 'worker.js'"),
+        ("gone.js.map", r#"{"sourcesContent": ["export default { fetch() {} }"]}"#),
+    ];
+    let doubtful = [
+        ("edge.js", listener),
+        ("edge.js.r12", listener),
+        ("both.js", "onfetch = answer; oninstall = keep"),
+        ("notes.old", ""),
+        ("lone.js.map", r#"{"sourcesContent": ["run()"]}"#),
+    ];
+    let public = [
+        ("app.js", "navigator.serviceWorker.register('/js/edge.js'); new Worker('/js/worker.js')"),
+        ("app.js.map", r#"{"sourcesContent": ["run()"]}"#),
+        ("js/edge.js", listener),
+        ("js/worker.js", ""),
+        ("wrangler-jeans.json", "{}"),
+    ];
+    for (file, text) in private.iter().chain(&doubtful).chain(&public) {
+        site.write(&format!("dist/{file}"), text);
+    }
+    site.write("wrangler.test.json", r#"{"env": {"test": {"main": "dist\\split.js"}}}"#);
+    let said = stead(&["build", "--no-check", site.dir()]).await.ok().stderr;
+    for (file, _) in private {
+        assert!(said.contains(&format!("{file:?} is left out")), "{file}: {said}");
+    }
+    for (file, _) in doubtful {
+        assert!(said.contains(&format!("{file:?} is published, but")), "{file}: {said}");
+    }
+    for (file, _) in public {
+        assert!(!said.contains(&format!("{file:?}")), "{file}: {said}");
+    }
 }
 
 #[tokio::test]
@@ -363,7 +406,7 @@ async fn the_json_of_a_deploy_has_the_warnings_of_its_build() {
         let printed = host.stead(&[command, site.dir(), "--format", "json"]).await.ok().stdout;
         let result: serde_json::Value = serde_json::from_str(&printed).expect("JSON");
         assert_eq!(result["warnings"][0], "of the builder", "{result}");
-        assert!(result["warnings"].to_string().contains(".env"), "{result}");
+        assert_eq!(result["warnings"].to_string().matches(".env").count(), 1, "{result}");
     }
 }
 
@@ -420,6 +463,10 @@ async fn stead_dev_deploys_changed_files_without_building_the_code() {
     dev.says("the code from before still serves").await;
     site.write("dist/app.js", "new");
     assert_eq!(dev.client().await.get("/app.js").await.text(), "new");
+    site.write("dist/edge.js", "edge");
+    assert_eq!(dev.client().await.get("/edge.js").await.text(), "edge");
+    site.write("wrangler.toml", "main = 'dist/edge.js'");
+    assert_eq!(dev.client().await.get("/edge.js").await.status, 404);
     let builds = || fs::read_to_string(site.path("builds.log")).expect("a log");
     assert_eq!(builds(), "built ");
     site.write("src/index.js", "");

@@ -20,6 +20,7 @@ A project's stead.project.toml says which origins, secrets, topics and settings 
 JSON: {revision, plan, modules: [{file, name, digest, bytes, sdk, already_present}],
        changes: [{action: added|replaced|removed|unchanged, service, kind, journal, module_digest}],
        methods_added: [SERVICE/METHOD], methods_removed: [SERVICE/METHOD], grants: [{module, allow}], notes, warnings}
+       A warning of the host is also among the notes.
 With --status: {revision, from_revision, percent, percents, every_ms, modules, next_step_time, broken,
                 new_code: {commands, entities, crashed, rejected: {CODE: entities}, median_us}, old_code: {..},
                 verifications: [{purpose: verify|deploy|rollback|canary, asked_by, modules, start_time, journals,

@@ -111,8 +111,16 @@ impl SourceFiles {
     /// A folder that cannot be served looks empty, and the build says why.
     fn look_at_static(&self) -> Versions {
         let Some(root) = self.static_root() else { return Versions::new() };
-        let files = static_files::list(&root).unwrap_or_default().into_iter();
-        files.map(|(path, (_, it))| (root.join(path), (it.modified().ok(), it.len()))).collect()
+        let mut versions = Versions::new();
+        for (path, (_, metadata)) in static_files::list(&root).unwrap_or_default() {
+            versions.insert(root.join(path), (metadata.modified().ok(), metadata.len()));
+        }
+        for path in static_files::rule_files(&self.project.dir, &root) {
+            if let Ok(metadata) = fs::metadata(&path) {
+                versions.insert(path, (metadata.modified().ok(), metadata.len()));
+            }
+        }
+        versions
     }
 
     fn look(&self) -> Versions {

@@ -10,12 +10,12 @@ use std::path::Path;
 use anyhow::Context as _;
 
 use super::server_files::ServerFiles;
-use super::{FolderListing, wrangler};
+use super::{FolderListing, leftovers, wrangler};
 use stead_registry::limits::STATIC_BYTES_MAX;
 use stead_registry::static_folder::ForeignFile;
 
 /// Frameworks list their private files here for Cloudflare, in the syntax of `.gitignore`.
-const IGNORE_FILE: &str = ".assetsignore";
+pub const IGNORE_FILE: &str = ".assetsignore";
 
 #[derive(Default)]
 pub struct PrivateFiles {
@@ -47,12 +47,16 @@ impl PrivateFiles {
                 self.reasons.insert(folder.to_owned(), ForeignFile::ServerCode.reason());
             }
         }
-        let workers = wrangler::entries(project, root);
+        let workers = wrangler::entries(project, root, listing);
         let server =
             ServerFiles::find(listing, &workers, |path| self.judge(path, &patterns).is_some());
         self.warnings.extend(server.warnings);
         for path in server.private {
-            let reason = "it seems to belong to another host's server; if visitors need it, name it in a page of the folder";
+            let reason = if leftovers::is_certain(&path) {
+                "it seems to be left over from an editor or a merge; if visitors need it, name it in a page of the folder"
+            } else {
+                "it seems to belong to another host's server; if visitors need it, name it in a page of the folder"
+            };
             self.reasons.insert(path, reason);
         }
         let mut places = HashMap::new();

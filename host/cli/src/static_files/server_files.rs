@@ -1,4 +1,4 @@
-//! Finds the files of a server in any layout: its entries, the files that they import, and their source maps.
+//! Finds the files of a server in any layout: its entries, the files that they import, their source maps, and leftover copies.
 //!
 //! A text can mislead, and a site may offer a server's code for download. So a file stays if a public one names it.
 
@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
-use super::FolderListing;
+use super::links::{self, FolderTexts};
 use super::listeners::{self, ListenerSide};
 use super::script_tokens::tokens;
-use super::server_signs::{is_script, is_server_code, relative_imports};
+use super::server_signs::{ending, is_script, is_server_code, maps_server_code, relative_imports};
+use super::{FolderListing, leftovers, wrangler};
 use stead_registry::static_folder;
 
 /// An import may leave these out.
@@ -28,14 +29,26 @@ impl ServerFiles {
         is_private: impl Fn(&str) -> bool,
     ) -> Self {
         let texts = read_texts(listing);
+        let is_lone_map = |path: &str| {
+            path.strip_suffix(".map")
+                .is_some_and(|script| !texts.contains_key(script) || is_private(script))
+        };
         let mut entries = Vec::new();
+        let mut copies = Vec::new();
         for (&path, text) in &texts {
             let (place, _) = &listing[path];
-            if workers.contains(place) || is_server_code(&ending(path), text) {
+            if workers.contains(place)
+                || is_server_code(&ending(path), text)
+                || wrangler::is_configuration(path, text)
+                || (is_lone_map(path) && maps_server_code(text))
+            {
                 entries.push(path);
+            } else if leftovers::is_certain(path) {
+                copies.push(path);
             }
         }
         let mut suspects = with_imports(&entries, &texts);
+        suspects.extend(with_imports(&copies, &texts));
         suspects.retain(|path| !is_private(path));
         let mut warnings = Vec::new();
         let mut public: Vec<&str> = texts.keys().copied().collect();
@@ -48,7 +61,7 @@ impl ServerFiles {
             }
             published.push(page);
             suspects.retain(|&path| {
-                if !has_name(&texts[page], seen_from(page, path)) {
+                if !links::names(&texts, page, path) {
                     return true;
                 }
                 if entries.contains(&path) {
@@ -58,20 +71,44 @@ impl ServerFiles {
                 false
             });
         }
-        for &path in &published {
-            let is_doubtful = is_script(&ending(path))
-                && !entries.contains(&path)
-                && listeners::side(&tokens(&texts[path])) == Some(ListenerSide::Either);
-            if is_doubtful && !published.iter().any(|&page| registers(page, &texts[page], path)) {
+        for (&path, text) in &texts {
+            if suspects.contains(path) || entries.contains(&path) || is_private(path) {
+                continue;
+            }
+            if is_unused_listener(&texts, &published, path) {
                 warnings.push(format!("the static folder's {path:?} is published, but may be a server's code, because it answers requests and no page registers it as a service worker; if it is private, list it and its imports and source map in .assetsignore"));
+            } else if leftovers::is_possible(path, text) {
+                warnings.push(format!("the static folder's {path:?} is published, but may be a leftover copy; if it is private, delete it or list it in .assetsignore"));
+            } else if is_lone_map(path)
+                && text.contains("sourcesContent")
+                && !published.iter().any(|&page| links::names(&texts, page, path))
+            {
+                warnings.push(format!("the static folder's {path:?} is published, but has the source of a file that is not; if it is private, list it in .assetsignore"));
             }
         }
         Self { private: suspects.into_iter().map(str::to_owned).collect(), warnings }
     }
 }
 
+/// Whether a script answers requests, although none of the `pages` gives it to browsers.
+fn is_unused_listener(texts: &FolderTexts<'_>, pages: &[&str], path: &str) -> bool {
+    if !is_script(&ending(path)) {
+        return false;
+    }
+    let Some(side) = listeners::side(&tokens(&texts[path])) else { return false };
+    let mut others = pages.iter().copied().filter(|&page| page != path);
+    if side == ListenerSide::Browser {
+        // One script may be written for both sides, so even a browser's sign needs a mention.
+        !others.any(|page| {
+            links::names(texts, page, path) || links::imports_without_ending(texts, page, path)
+        })
+    } else {
+        !others.any(|page| links::registers(texts, page, path))
+    }
+}
+
 /// The packing reports a file that cannot be read.
-fn read_texts(listing: &FolderListing) -> BTreeMap<&str, String> {
+fn read_texts(listing: &FolderListing) -> FolderTexts<'_> {
     let mut texts = BTreeMap::new();
     for (path, (place, _)) in listing {
         if static_folder::is_compressed(path) {
@@ -84,7 +121,7 @@ fn read_texts(listing: &FolderListing) -> BTreeMap<&str, String> {
     texts
 }
 
-fn with_imports<'a>(entries: &[&'a str], texts: &BTreeMap<&'a str, String>) -> BTreeSet<&'a str> {
+fn with_imports<'a>(entries: &[&'a str], texts: &FolderTexts<'a>) -> BTreeSet<&'a str> {
     let listed = |path: String| texts.get_key_value(path.as_str()).map(|(&path, _)| path);
     let mut found = BTreeSet::new();
     let mut waiting = entries.to_vec();
@@ -98,7 +135,7 @@ fn with_imports<'a>(entries: &[&'a str], texts: &BTreeMap<&'a str, String>) -> B
             continue;
         }
         for import in relative_imports(&texts[path]) {
-            let target = resolve(path, import);
+            let target = links::resolve(path, import);
             let file =
                 IMPLIED_ENDINGS.iter().find_map(|implied| listed(format!("{target}{implied}")));
             // A server also imports the pages and pictures that it serves.
@@ -106,50 +143,4 @@ fn with_imports<'a>(entries: &[&'a str], texts: &BTreeMap<&'a str, String>) -> B
         }
     }
     found
-}
-
-fn resolve(importer: &str, import: &str) -> String {
-    let mut names: Vec<&str> = importer.split('/').collect();
-    names.pop();
-    for name in import.split('/') {
-        if name == ".." {
-            names.pop();
-        } else if name != "." {
-            names.push(name);
-        }
-    }
-    names.join("/")
-}
-
-/// A text with `service-worker.js` does not name `worker.js`.
-fn has_name(text: &str, name: &str) -> bool {
-    text.match_indices(name).any(|(at, _)| !text[..at].ends_with(['-', '_']))
-}
-
-/// Whether `page` gives the script to browsers. This ends a warning, so a mere mention is not enough: a service
-/// worker's list of files to cache has every script of the folder.
-fn registers(page: &str, text: &str, script: &str) -> bool {
-    if page == script || (is_script(&ending(page)) && !text.contains("serviceWorker")) {
-        return false;
-    }
-    let from_root = format!("/{script}");
-    let from_page = seen_from(page, script);
-    text.split(['"', '\'', '`', '?', '}']).any(|link| {
-        if link.starts_with('/') {
-            // The folder may be served below a prefix.
-            link.ends_with(&from_root)
-        } else {
-            link.trim_start_matches(['.', '/']) == from_page
-        }
-    })
-}
-
-/// The end of `path` that every link from `page` has.
-fn seen_from<'a>(page: &str, path: &'a str) -> &'a str {
-    let mut folder_ends = path.rmatch_indices('/').map(|(at, _)| at + 1);
-    &path[folder_ends.find(|&end| page.starts_with(&path[..end])).unwrap_or(0)..]
-}
-
-fn ending(path: &str) -> String {
-    path.rsplit_once('.').map_or("", |(_, ending)| ending).to_ascii_lowercase()
 }

@@ -13,6 +13,10 @@ const SERVER_MODULES: &str = "child_process fs http http2 https net tls dotenv e
 const HANDLER_NAMES: &[&str] = &["GET", "POST", "PUT", "PATCH", "DELETE", "handler"];
 const PYTHON_SERVERS: &[&str] = &["django", "fastapi", "flask", "quart", "starlette", "workers"];
 
+pub fn ending(path: &str) -> String {
+    path.rsplit_once('.').map_or("", |(_, ending)| ending).to_ascii_lowercase()
+}
+
 pub fn is_script(ending: &str) -> bool {
     matches!(ending, "js" | "mjs" | "cjs" | "jsx" | "ts" | "mts" | "cts" | "tsx")
 }
@@ -28,6 +32,13 @@ pub fn is_server_code(ending: &str, text: &str) -> bool {
         _ if is_script(ending) => is_server_script(&tokens(text)),
         _ => text.trim_start().starts_with("<?php"),
     }
+}
+
+/// Whether a source map contains a server's code.
+pub fn maps_server_code(map: &str) -> bool {
+    let Ok(map) = serde_json::from_str::<serde_json::Value>(map) else { return false };
+    let Some(sources) = map["sourcesContent"].as_array() else { return false };
+    sources.iter().filter_map(serde_json::Value::as_str).any(|source| is_server_code("js", source))
 }
 
 /// The files that a script imports by relative paths.
