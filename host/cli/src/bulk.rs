@@ -45,7 +45,7 @@ use crate::failed::Failed;
 use crate::limits::{BULK_LINES_SHOWN_MAX, BULK_RUN_SURELY_KEPT};
 use crate::operator_method::OperatorMethod;
 use crate::output::Printer;
-use crate::units::counted;
+use crate::units::{self, counted};
 use checkpoints::RunCheckpoints;
 use files::RunFiles;
 use form::RequestForm;
@@ -327,13 +327,23 @@ impl BulkCommand<'_> {
     async fn check_unconfirmed_lines(&mut self, has_vanished: bool) -> Result<(), Failed> {
         let Some(latest_ms) = self.progress.latest_checkpoint().await? else { return Ok(()) };
         let age = Duration::from_millis(clock::unix_ms().saturating_sub(latest_ms));
-        let advice = self.advice_on_older_backup();
         if has_vanished && age < BULK_RUN_SURELY_KEPT {
+            let advice = self.advice_on_older_backup();
             return Err(Failed::refused(format!(
                 "the store no longer has this unfinished run: a backup was restored, or a run with --again has replaced it\n{advice}"
             )));
         }
-        self.notice(format!("the lines that succeeded earlier are not checked again; {advice}"));
+        // 0.2.0 kept no times, and noticed no restore.
+        let when = if latest_ms == 0 {
+            "the run began".to_owned()
+        } else {
+            format!("the last of them succeeded, at {}", units::time(latest_ms))
+        };
+        self.notice(format!(
+            "the lines that succeeded earlier are not checked again. This matters only if a backup was restored after {when}. \
+             Then the lines sent since that backup was taken are lost, which is all of them if it is older than the run. \
+             Send only those, in a new file, because any other line would take effect twice"
+        ));
         Ok(())
     }
 
@@ -438,6 +448,8 @@ impl BulkCommand<'_> {
         } else {
             Vec::new()
         };
+        let dropped_ranges =
+            if dropped > 0 { self.progress.dropped_ranges().await? } else { Vec::new() };
         let files = if writes_rejected {
             self.files.write_rejected(&mut self.progress).await?
         } else {
@@ -450,6 +462,7 @@ impl BulkCommand<'_> {
             "method": self.target.name(), "lines": lines, "succeeded": succeeded, "succeeded_earlier": earlier,
             "rejected": rejected, "failed": failed, "left": left, "progress_file": self.files.progress.to_string_lossy(),
             "dropped": dropped, "rejected_files": files, "requests": requests, "warnings": self.warnings(),
+            "dropped_lines": dropped_ranges.iter().map(|(first, last)| json!({ "first": first, "last": last })).collect::<Value>(),
             "problems": problems.iter().map(|(line, reason)| json!({ "line": line, "reason": reason })).collect::<Value>(),
         }));
         let rest = if self.args.dry_run { "would be sent" } else { "left" };
@@ -489,6 +502,7 @@ impl BulkCommand<'_> {
         }
         if dropped > 0 {
             faults.push("the dropped lines are for entities that were erased after the run began; if you mean to fill those ids again, send the lines in a new file".into());
+            faults.push(format!("all dropped lines: {}", list_of_ranges(&dropped_ranges)));
         }
         if faults.is_empty() { Ok(()) } else { Err(Failed::refused(faults.join("\n"))) }
     }
@@ -499,4 +513,13 @@ impl BulkCommand<'_> {
             lines.filter_map(|it| transcode::to_json(&self.form.message, it.request.into()).ok());
         Ok(texts.filter_map(|it| serde_json::from_slice(&it).ok()).collect())
     }
+}
+
+/// `4-7, 12`
+fn list_of_ranges(ranges: &[(i64, i64)]) -> String {
+    let mut parts = Vec::new();
+    for (first, last) in ranges {
+        parts.push(if first == last { first.to_string() } else { format!("{first}-{last}") });
+    }
+    parts.join(", ")
 }

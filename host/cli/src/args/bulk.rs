@@ -21,7 +21,7 @@ Examples:
   stead bulk Seller/SetCurrency --entities --set currency=EUR
 
 JSON: {method, lines, succeeded, succeeded_earlier, rejected, dropped, failed, left, progress_file, rejected_files, problems: [{line, reason}], \
-requests, warnings}";
+dropped_lines: [{first, last}], requests, warnings}";
 
 #[derive(Debug, Args)]
 #[command(after_help = BULK_HELP, group = ArgGroup::new("input").required(true))]

@@ -72,6 +72,7 @@ impl<'a> RunCheckpoints<'a> {
     /// Writes the next checkpoint, which opens the run or keeps it open.
     pub async fn advance(&self) -> Result<api::BulkRun, Failed> {
         let _turn = self.writing.lock().await;
+        // A node of 0.2.0 ignores `replaces`, so without this read the write could hide a restore.
         let replaces = self.verify().await?;
         // With the time, no number comes again after a restore.
         let next = clock::unix_ms().max(self.latest().saturating_add(1));

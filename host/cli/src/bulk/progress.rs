@@ -344,6 +344,16 @@ impl ProgressFile {
         self.checked(rows)
     }
 
+    /// The first and the last number of each range of dropped lines.
+    pub async fn dropped_ranges(&mut self) -> Result<Vec<(i64, i64)>, Failed> {
+        let rows = sqlx::query_as(
+            "SELECT min(number), max(number) FROM (SELECT number, number - row_number() OVER (ORDER BY number) AS gap
+             FROM line JOIN outcome USING (id) WHERE state = 'dropped') GROUP BY gap ORDER BY gap",
+        );
+        let rows = rows.fetch_all(&mut self.db).await;
+        self.checked(rows)
+    }
+
     /// The files that rejected lines belong to. None stands for lines without one.
     pub async fn rejected_files(&mut self) -> Result<Vec<Option<String>>, Failed> {
         let rows = sqlx::query_scalar("SELECT DISTINCT file FROM outcome WHERE state = 'rejected'");

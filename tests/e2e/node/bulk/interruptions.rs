@@ -134,10 +134,14 @@ async fn a_line_for_an_erased_entity_is_dropped_and_is_not_offered_for_mending()
     says(&ended, 3, "erased after the run began");
     assert_eq!(counts(&ended), [2, 1, 0, 0]);
     assert_eq!(ended.json()["dropped"], 2);
+    assert_eq!(ended.json()["dropped_lines"], serde_json::json!([{"first": 4, "last": 5}]));
     assert!(!read(&host, "in.rejected.csv").contains("emit"));
     let text =
         host.stead(&["bulk", "Ledgers/Run", host.dir().join("in.csv").to_str().unwrap()]).await;
     assert_eq!(text.stdout.trim(), "5 lines, 2 succeeded (2 earlier), 1 rejected, 2 dropped");
+    for words in ["all dropped lines: 4-5", "restored after the last of them succeeded, at 2"] {
+        assert!(text.stderr.contains(words), "{text:?}");
+    }
     assert_eq!(state(&host, "a").await, "");
 }
 
