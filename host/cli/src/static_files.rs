@@ -47,7 +47,7 @@ fn pack(project: &Path, declared: &StaticSection, out: &Path) -> anyhow::Result<
     );
     let mut private = PrivateFiles::default();
     let mut listing = walk(&root, &mut private)?;
-    private.remove_from(project, &root, &mut listing)?;
+    private.remove_from(project, &root, &declared.prefix, &mut listing)?;
     let warnings = private.into_warnings();
     if listing.is_empty() {
         let reasons: String = warnings.iter().flat_map(|line| ["\n  ", line.as_str()]).collect();

@@ -333,7 +333,7 @@ async fn a_server_in_an_unknown_layout_is_left_out_unless_a_page_names_it() {
 
 #[tokio::test]
 async fn a_worker_in_the_syntax_of_a_service_worker_is_left_out_or_has_a_warning() {
-    let site = Site::new("");
+    let site = Site::new("prefix = '/app'");
     let listener = "(()=>{addEventListener('fetch',answer)})();";
     for file in ["worker.js", "second.js", "edge.js", "service-worker.js"] {
         site.write(&format!("dist/{file}"), listener);
@@ -369,6 +369,8 @@ async fn no_namesake_copy_or_stage_publishes_a_worker_in_silence() {
         ("edge.js.r12", listener),
         ("both.js", "onfetch = answer; oninstall = keep"),
         ("notes.old", ""),
+        ("packed.js.gz", ""),
+        ("moved.js", listener),
         ("lone.js.map", r#"{"sourcesContent": ["run()"]}"#),
     ];
     let public = [
@@ -376,6 +378,8 @@ async fn no_namesake_copy_or_stage_publishes_a_worker_in_silence() {
         ("app.js.map", r#"{"sourcesContent": ["run()"]}"#),
         ("js/edge.js", listener),
         ("js/worker.js", ""),
+        ("app.js.gz", ""),
+        ("start.js", "navigator.serviceWorker.register('/missing/moved.js')"),
         ("wrangler-jeans.json", "{}"),
     ];
     for (file, text) in private.iter().chain(&doubtful).chain(&public) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::server_signs::{ending, is_script};
+use stead_registry::PathPrefix;
 
 /// The text of each file by its path.
 pub type FolderTexts<'a> = BTreeMap<&'a str, String>;
@@ -26,7 +27,7 @@ pub fn imports_without_ending(texts: &FolderTexts<'_>, page: &str, script: &str)
 
 /// Whether `page` gives the script to browsers. This ends a warning, so a mere mention is not enough: a service
 /// worker's list of files to cache has every script of the folder.
-pub fn registers(texts: &FolderTexts<'_>, page: &str, script: &str) -> bool {
+pub fn registers(texts: &FolderTexts<'_>, prefix: &PathPrefix, page: &str, script: &str) -> bool {
     let text = &texts[page];
     if is_script(&ending(page)) && !text.contains("serviceWorker") {
         return false;
@@ -35,8 +36,8 @@ pub fn registers(texts: &FolderTexts<'_>, page: &str, script: &str) -> bool {
     let from_page = seen_from(page, script);
     text.split(['"', '\'', '`', '?', '}']).any(|link| {
         let fits = if link.starts_with('/') {
-            // The folder may be served below a prefix.
-            link.ends_with(&from_root)
+            // A script may take the prefix from a variable.
+            link == from_root || prefix.strip(link) == Some(from_root.as_str())
         } else {
             link.trim_start_matches(['.', '/']) == from_page
         };

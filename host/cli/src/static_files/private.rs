@@ -11,6 +11,7 @@ use anyhow::Context as _;
 
 use super::server_files::ServerFiles;
 use super::{FolderListing, leftovers, wrangler};
+use stead_registry::PathPrefix;
 use stead_registry::limits::STATIC_BYTES_MAX;
 use stead_registry::static_folder::ForeignFile;
 
@@ -39,6 +40,7 @@ impl PrivateFiles {
         &mut self,
         project: &Path,
         root: &Path,
+        prefix: &PathPrefix,
         listing: &mut FolderListing,
     ) -> anyhow::Result<()> {
         let patterns = self.read_patterns(root)?;
@@ -48,8 +50,9 @@ impl PrivateFiles {
             }
         }
         let workers = wrangler::entries(project, root, listing);
-        let server =
-            ServerFiles::find(listing, &workers, |path| self.judge(path, &patterns).is_some());
+        let server = ServerFiles::find(listing, prefix, &workers, |path| {
+            self.judge(path, &patterns).is_some()
+        });
         self.warnings.extend(server.warnings);
         for path in server.private {
             let reason = if leftovers::is_certain(&path) {

@@ -11,6 +11,7 @@ use super::listeners::{self, ListenerSide};
 use super::script_tokens::tokens;
 use super::server_signs::{ending, is_script, is_server_code, maps_server_code, relative_imports};
 use super::{FolderListing, leftovers, wrangler};
+use stead_registry::PathPrefix;
 use stead_registry::static_folder;
 
 /// An import may leave these out.
@@ -25,6 +26,7 @@ impl ServerFiles {
     /// `workers` are the places of known entries. `is_private` tells the files that are left out for other reasons.
     pub fn find(
         listing: &FolderListing,
+        prefix: &PathPrefix,
         workers: &[PathBuf],
         is_private: impl Fn(&str) -> bool,
     ) -> Self {
@@ -75,14 +77,15 @@ impl ServerFiles {
             if suspects.contains(path) || entries.contains(&path) || is_private(path) {
                 continue;
             }
-            if is_unused_listener(&texts, &published, path) {
+            let is_named = || published.iter().any(|&page| links::names(&texts, page, path));
+            let hides_source = is_lone_map(path) && text.contains("sourcesContent");
+            let hides_script = packed_script(path)
+                .is_some_and(|script| !texts.contains_key(script) || is_private(script));
+            if is_unused_listener(&texts, prefix, &published, path) {
                 warnings.push(format!("the static folder's {path:?} is published, but may be a server's code, because it answers requests and no page registers it as a service worker; if it is private, list it and its imports and source map in .assetsignore"));
             } else if leftovers::is_possible(path, text) {
                 warnings.push(format!("the static folder's {path:?} is published, but may be a leftover copy; if it is private, delete it or list it in .assetsignore"));
-            } else if is_lone_map(path)
-                && text.contains("sourcesContent")
-                && !published.iter().any(|&page| links::names(&texts, page, path))
-            {
+            } else if (hides_source || hides_script) && !is_named() {
                 warnings.push(format!("the static folder's {path:?} is published, but has the source of a file that is not; if it is private, list it in .assetsignore"));
             }
         }
@@ -91,7 +94,12 @@ impl ServerFiles {
 }
 
 /// Whether a script answers requests, although none of the `pages` gives it to browsers.
-fn is_unused_listener(texts: &FolderTexts<'_>, pages: &[&str], path: &str) -> bool {
+fn is_unused_listener(
+    texts: &FolderTexts<'_>,
+    prefix: &PathPrefix,
+    pages: &[&str],
+    path: &str,
+) -> bool {
     if !is_script(&ending(path)) {
         return false;
     }
@@ -103,8 +111,15 @@ fn is_unused_listener(texts: &FolderTexts<'_>, pages: &[&str], path: &str) -> bo
             links::names(texts, page, path) || links::imports_without_ending(texts, page, path)
         })
     } else {
-        !others.any(|page| links::registers(texts, page, path))
+        !others.any(|page| links::registers(texts, prefix, page, path))
     }
+}
+
+/// The script or source map of which this file is a compressed copy.
+fn packed_script(path: &str) -> Option<&str> {
+    let (plain, "gz" | "br" | "zst") = path.rsplit_once('.')? else { return None };
+    let kind = ending(plain);
+    if is_script(&kind) || kind == "map" { Some(plain) } else { None }
 }
 
 /// The packing reports a file that cannot be read.
