@@ -91,6 +91,8 @@ pub struct Consumers {
 struct Inner {
     driver: WorkDriver,
     registry: Registry,
+    /// The revision that was live when the node started.
+    first_revision: Revision,
     journal: Journal,
     metrics: Metrics,
     outlets: EventOutlets,
@@ -132,6 +134,7 @@ impl Consumers {
         let inner = Arc::new(Inner {
             driver: driver.clone(),
             registry: registry.clone(),
+            first_revision: registry.live().revision,
             journal: journal.clone(),
             metrics,
             outlets,
@@ -323,7 +326,11 @@ impl Inner {
             metrics: self.metrics.clone(),
             notes: notes.clone(),
         };
-        let (subscription, code) = watch::channel(subscription);
+        let (subscription, mut code) = watch::channel(subscription);
+        // A deploy that brings a group back may have repaired it, so its stored backoffs end too.
+        if self.registry.live().revision != self.first_revision {
+            code.mark_changed();
+        }
         let (operator_requests, received) = mpsc::channel(limits::CONSUMER_ORDERS_MAX);
         let (served, freshness) = (self.views.served.clone(), self.views.freshness.clone());
         let group = ConsumerGroup::new(reader, code, served, freshness, received);

@@ -489,3 +489,20 @@ async fn a_step_that_outlasts_a_deploy_leaves_later_events_to_the_new_code() {
     drop(held);
     setup.becomes(&[("a", 1), ("b", 1)]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deploy_that_brings_a_group_back_ends_its_backoffs() {
+    let with_group: &str = CONSUMER.replace("rpc On", "rpc Plain(R) returns (R);\nrpc On").leak();
+    let without_group: String =
+        with_group.lines().filter(|line| !line.contains("rpc On")).collect();
+    let mut setup = Setup::empty(OwnedShards::alone()).await;
+    setup.deploy(without_group.leak()).await;
+    setup.deploy(with_group).await;
+    setup.append("a", "t.E").await;
+    let due_ms = ending::later(clock::unix_ms(), limits::LAGGARD_BACKOFF_MAX);
+    setup.block(2, Seq(1), due_ms).await;
+    setup.registry.roll_back(None, Default::default()).await.expect("rolls back");
+    let _consumers = setup.start();
+    setup.deploy(with_group).await;
+    setup.becomes(&[("a", 1)]).await;
+}
