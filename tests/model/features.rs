@@ -8,7 +8,7 @@ mod callers;
 mod calls;
 mod commands;
 mod connections;
-mod consumers;
+pub mod consumers;
 mod copies;
 pub mod deploys;
 mod endings;

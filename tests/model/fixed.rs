@@ -56,6 +56,19 @@ fn a_bulk_run_repeats_the_lines_that_a_restore_has_lost() {
 }
 
 #[test]
+fn a_purge_follows_a_consumer_whose_backoff_deploys_have_doubled() {
+    let text = "set STEAD_TEST_SMALL_LIMITS 0
+        set STEAD_PURGE_AFTER 2s
+        set STEAD_EFFECT_TRIES 20
+        1 hold-consumers refuse
+        2 write note/a 1
+        3 delete note/a operator
+        4 deploy-quickly
+        5 deploy-quickly";
+    check(StoreKind::Sqlite, "doubled-backoff", &History::parse(text).expect("a history"), 0);
+}
+
+#[test]
 fn the_seeds_contain_every_operation() {
     for name in operations().map(|operation| operation.name) {
         let has_it = |store, seed: &u64| {

@@ -11,7 +11,7 @@ use stead_runtime::limits::LAGGARD_BACKOFF_MAX;
 use stead_tests::files;
 use stead_tests::releases::stores::StoreKind;
 
-use crate::features::{FEATURES, deploys, operation};
+use crate::features::{FEATURES, consumers, deploys, operation};
 use crate::history::History;
 use crate::world::{Violation, World};
 
@@ -145,6 +145,9 @@ fn run(
         FEATURES.iter().for_each(|feature| (feature.calm)(&mut world));
         // A backoff that doubles can be as long as the history.
         let mut patience = patience + (world.nodes.elapsed() - start);
+        // Each deploy retries blocked entities, so their backoff can be far longer than the history.
+        // A purge that waits for one doubles its own backoff meanwhile, and can take as long again.
+        patience += consumers::longest_backoff(&world) * 2;
         // An outage makes a retry due at once, so its backoff doubles while no real time passes.
         let has_outages = history.steps.iter().any(|step| step.operation == "outage");
         if has_outages && sought.is_none() {

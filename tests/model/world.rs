@@ -281,7 +281,11 @@ impl World {
 
     /// Whether tombstones stay a day for readers of the feed.
     pub fn keeps_tombstones(&self) -> bool {
-        self.nodes.setting("STEAD_TEST_SMALL_LIMITS") != Some("1")
+        !self.has_small_limits()
+    }
+
+    pub fn has_small_limits(&self) -> bool {
+        self.nodes.setting("STEAD_TEST_SMALL_LIMITS") == Some("1")
     }
 
     /// Tells the model of an erasure.

@@ -1,6 +1,10 @@
 //! Consumer groups, and the topics to which the host publishes.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
+use stead_common::backoff;
+use stead_runtime::limits::{LAGGARD_BACKOFF_MAX, LAGGARD_BACKOFF_MIN};
 
 use crate::expected::{DELETED, kind_and_id, shortfall};
 use crate::nodes::{items, number, text, words};
@@ -57,6 +61,15 @@ pub const FEATURE: Feature = Feature {
 pub fn calm(world: &mut World) {
     free(world);
     start_broker(world);
+}
+
+/// The longest backoff that a blocked entity can have, by the tries that the host reports.
+pub fn longest_backoff(world: &World) -> Duration {
+    let groups = world.nodes.list("/v1/consumers", "consumers");
+    let laggards = groups.iter().flat_map(|group| items(&group["laggards"]));
+    let tries = laggards.map(|laggard| number(&laggard["tries"])).max().unwrap_or(0);
+    let longest = if world.has_small_limits() { LAGGARD_BACKOFF_MIN } else { LAGGARD_BACKOFF_MAX };
+    backoff(u32::try_from(tries).unwrap_or(u32::MAX), LAGGARD_BACKOFF_MIN, longest)
 }
 
 fn hold(world: &mut World, arguments: &[&str]) {

@@ -1,6 +1,6 @@
 //! Deletion, expiry and erasure, and the purges and trims that follow.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use stead_common::account::DropReason;
@@ -173,8 +173,11 @@ fn removed(world: &mut World) -> Vec<String> {
         }
     }
     if let Some(fault) = faults.first_mut() {
-        for waiting in world.nodes.list("/v1/store/usage", "waiting") {
-            fault.extend(["; ", text(&waiting["reason"])]);
+        // Several journals can wait for the same reason.
+        let waiting = world.nodes.list("/v1/store/usage", "waiting");
+        let reasons: BTreeSet<_> = waiting.iter().map(|purges| text(&purges["reason"])).collect();
+        for reason in reasons {
+            fault.extend(["; ", reason]);
         }
     }
     faults
