@@ -49,7 +49,7 @@ impl PrivateFiles {
                 self.reasons.insert(folder.to_owned(), ForeignFile::ServerCode.reason());
             }
         }
-        let workers = wrangler::entries(project, root, listing);
+        let workers = wrangler::entries(project, root, listing.keys());
         let server = ServerFiles::find(listing, prefix, &workers, |path| {
             self.judge(path, &patterns).is_some()
         });

@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::FolderListing;
 use super::script_tokens::{texts, tokens};
 use super::server_signs::ending;
 use stead_common::text_file;
@@ -15,9 +14,13 @@ const JSON_KEYS: [&str; 4] = ["\"main\"", "\"vars\"", "\"env\"", "\"compatibilit
 /// The real path of each `main` that is configured in the project, in the static folder, or above that.
 ///
 /// The files belong to another tool, so a broken one does not fail the build.
-pub fn entries(project: &Path, root: &Path, listing: &FolderListing) -> Vec<PathBuf> {
+pub fn entries<'a>(
+    project: &Path,
+    root: &Path,
+    listed_paths: impl Iterator<Item = &'a String>,
+) -> Vec<PathBuf> {
     let mut files = configurations(project, root);
-    files.extend(listing.keys().map(|path| root.join(path)).filter(|file| has_name(file)));
+    files.extend(listed_paths.map(|path| root.join(path)).filter(|file| has_name(file)));
     let mut entries = Vec::new();
     for file in files {
         let Some(folder) = file.parent() else { continue };
