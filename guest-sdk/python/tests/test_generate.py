@@ -90,7 +90,7 @@ def test_times_are_replaced_ordered_and_hashed():
 def test_floats_keep_their_sign_but_zero_is_one_element():
     assert math.copysign(1, decode(DoubleValue, encode(DoubleValue(value=-0.0))).value) == -1
     assert decode(FloatValue, encode(FloatValue(value=-1e300))).value == -math.inf
-    assert Encoding(float, "a set").key(-0.0, [], lambda *_: False) == b""
+    assert Encoding(float, "a set").key(-0.0, [], lambda *_: False, lambda *_: []) == b""
 
 
 def test_the_sdk_does_not_hide_a_generated_client(tmp_path):
