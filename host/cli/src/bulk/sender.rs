@@ -296,10 +296,10 @@ impl BulkSenders<'_> {
         if self.rejected.get() > 0 {
             self.bar.set_message(format!("({} rejected)", self.rejected.get()));
         }
-        match queue.has_too_many_failures() {
-            true => Err(Failed::refused("the run has stopped, because too many lines have failed")),
-            false => Ok(ended),
+        if queue.has_too_many_failures() {
+            return Err(Failed::refused("the run has stopped, because too many lines have failed"));
         }
+        Ok(ended)
     }
 }
 
