@@ -147,25 +147,8 @@ impl Admin {
                 erased.beyond_reach.into_iter().filter(|it| !known.contains(it)).collect();
             known.extend(new);
         }
-        response.beyond_reach.extend(self.warning_of_connections());
         response.beyond_reach.extend(ELSEWHERE.map(String::from));
         Ok(response)
-    }
-
-    /// Only the user's code knows whether a connection's claims mean the erased person.
-    fn warning_of_connections(&self) -> Option<String> {
-        let live = self.registry.live();
-        let services = live.services.values().filter(|service| service.has_connections());
-        let mut names: Vec<&str> = services.map(|service| service.name.as_str()).collect();
-        if names.is_empty() {
-            return None;
-        }
-        names.sort_unstable();
-        Some(format!(
-            "open connections to other entities of {} keep their callers' claims in the store, and can still send; end \
-             the person's login, and have those entities close the connections, or restart the nodes one by one",
-            names.join(", ")
-        ))
     }
 
     async fn erase_everywhere(

@@ -8,6 +8,7 @@
 //! small transactions, and `trim.rs` stores a state in their place. An erasure (`erase.rs`) does not wait for
 //! consumers. While tasks are overdue, `entity/endings/pace.rs` slows down the commands that cause more of them.
 
+mod kept_claims;
 mod outcome;
 mod readers;
 mod record;
@@ -41,6 +42,7 @@ use crate::driver::{DrivenWork, WorkKind};
 use crate::entity::Entities;
 use crate::replicated::Replicated;
 use crate::request::CallError;
+use crate::retention::kept_claims::KeptClaims;
 use crate::retention::outcome::RetentionNode;
 use stead_common::{Address, Status, clock};
 use stead_journal::Journal;
@@ -66,7 +68,15 @@ impl Retention {
         replicated: Replicated,
         log_file: Option<PathBuf>,
     ) -> Self {
-        let node = RetentionNode { registry, journal, entities, consumers, replicated, log_file };
+        let node = RetentionNode {
+            registry,
+            journal,
+            entities,
+            consumers,
+            replicated,
+            log_file,
+            kept_claims: KeptClaims::default(),
+        };
         let node = Arc::new(node);
         let (driver, clearance) =
             (node.entities.driver(), node.entities.endings().clearance.subscribe());

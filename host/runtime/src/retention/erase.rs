@@ -182,6 +182,7 @@ impl Erasing<'_> {
             journal.overwrite_deleted().await.map_err(unreadable)?;
         }
         erased.beyond_reach.extend(warn_of_older_nodes(journal).await.map_err(unreadable)?);
+        erased.beyond_reach.extend(node.kept_claims.warn(&node.registry, &address.journal));
         let done: Vec<_> =
             tasks.into_iter().map(|task| TaskOutcome { task, again: None }).collect();
         journal.end_tasks(&done).await.map_err(unreadable)?;
