@@ -184,6 +184,28 @@ async fn every_ending_of_an_entity_ends_its_connections() {
 }
 
 #[tokio::test]
+async fn erasures_warn_of_claims_in_other_connections_once_and_without_the_id() {
+    const WARNING: &str = "keep their callers' claims";
+    let host = Host::with_guest(GUEST).await;
+    let _ada = Room::at(&host, "lobby").join("person-ada").await;
+    for id in ["person-ada", "person-bob"] {
+        let profile = Room::at(&host, id);
+        profile.run(json!({"order": "say", "text": "hello"})).await;
+        profile.run(json!({"order": "erase"})).await;
+    }
+    let series = "stead_purges_total{result=\"erased\"} 2\n";
+    becomes(series, true, async || host.metrics().await.contains(series)).await;
+    host.logs(WARNING).await;
+    for log in [host.stead(&["logs"]).await.ok().stdout, host.log()] {
+        let warnings: Vec<_> = log.lines().filter(|line| line.contains(WARNING)).collect();
+        assert_eq!(warnings.len(), 1, "{log}");
+        assert!(warnings[0].contains("ValueRooms") && !warnings[0].contains("person-"), "{log}");
+    }
+    let report = host.stead(&["entity", "erase", "room", "person-eve", "--yes"]).await.ok().stdout;
+    assert_eq!(report.matches(WARNING).count(), 1, "{report}");
+}
+
+#[tokio::test]
 async fn a_close_that_keeps_crashing_is_a_problem_until_it_is_dropped() {
     let host = Host::with_guest(GUEST).await;
     drop(Room::at(&host, "a").join("crasher").await);
