@@ -4,11 +4,13 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use prost::Message as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use crate::topic::decode;
 use crate::topic::framing::{self, CONNECT_DECIMAL};
+use stead_codec::json_write::type_of_url;
 use stead_common::broker::TopicMessage;
 
 const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
@@ -34,10 +36,16 @@ pub fn find(input: &MessageDescriptor, message: &TopicMessage, payload: &[u8]) -
     let mut found = Vec::new();
     let mentions = |mark: &str| memchr::memmem::find(&message.data, mark.as_bytes()).is_some();
     let marks = [CONNECT_DECIMAL, VARIABLE_DECIMAL, PLACEHOLDERS[0], "=\""];
-    if input.package_name() == "google.protobuf" || !marks.into_iter().any(mentions) {
+    if !marks.into_iter().any(mentions) {
         return found;
     }
-    let Some(text) = decode::json(message) else {
+    if let Some((kind, packed)) = unpack(input, payload) {
+        return find(&kind, message, &packed);
+    }
+    // The JSON of a well-known type does not have the names of its fields.
+    let is_well_known = input.package_name() == "google.protobuf";
+    let text = if is_well_known { None } else { decode::json(message) };
+    let Some(text) = text else {
         // Protobuf has a type for bytes, so its Decimals are not in base64.
         if mentions(PLACEHOLDERS[0])
             && let Ok(row) = DynamicMessage::decode(input.clone(), payload)
@@ -62,6 +70,23 @@ pub fn find(input: &MessageDescriptor, message: &TopicMessage, payload: &[u8]) -
     found
 }
 
+/// The content of a request that is an Any, if the module knows its type. Never another Any, so a recursion ends.
+fn unpack(input: &MessageDescriptor, payload: &[u8]) -> Option<(MessageDescriptor, Vec<u8>)> {
+    if input.full_name() != decode::ANY {
+        return None;
+    }
+    let any = prost_types::Any::decode(payload).ok()?;
+    let kind = type_of_url(input.parent_pool(), &any.type_url)?;
+    (kind.full_name() != decode::ANY).then_some((kind, any.value))
+}
+
+/// Looks for the placeholder after its length. Unlike decoding, that works for unknown types and at any depth.
+fn has_packed_placeholder(packed: &[u8]) -> bool {
+    let placeholder = PLACEHOLDERS[0].as_bytes();
+    let length = [placeholder.len() as u8];
+    memchr::memmem::find_iter(packed, placeholder).any(|at| packed[..at].ends_with(&length))
+}
+
 /// The decoder limits the depth of this recursion.
 fn field_with_placeholder(row: &DynamicMessage) -> Option<FieldDescriptor> {
     row.fields().find_map(|(field, value)| placeholder_in(&field, value))
@@ -75,6 +100,9 @@ fn placeholder_in(
     match value {
         Decoded::String(text) if text == PLACEHOLDERS[0] => Some(field.clone()),
         Decoded::Bytes(bytes) if bytes == PLACEHOLDERS[0].as_bytes() => Some(field.clone()),
+        Decoded::Bytes(packed) if field.parent_message().full_name() == decode::ANY => {
+            has_packed_placeholder(packed).then(|| field.clone())
+        }
         Decoded::List(items) => items.iter().find_map(|item| placeholder_in(field, item)),
         Decoded::Map(members) => members.values().find_map(|member| placeholder_in(field, member)),
         Decoded::Message(row) => {
