@@ -1,7 +1,9 @@
 //! The checks of rows and their tombstones, with a deployed subscription.
 
+use prost::Message as _;
 use serde_json::json;
 
+use crate::topic::decode::ANY;
 use crate::topic::framing::KeyReading;
 use crate::topic::handler::Subscribers;
 use crate::topic::key_doubts::KeyDoubts;
@@ -11,7 +13,7 @@ use crate::topic::shown_keys::ShownKeys;
 use crate::topic::stray_keys::{KeyVerdict, StrayKeys};
 use crate::topic::tombstones::{lane, misses_its_row};
 use crate::topic::{false_rows, false_values};
-use stead_common::broker::{BrokerTopic, Delivery};
+use stead_common::broker::{BrokerTopic, Delivery, TopicMessage};
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Fence, Message, Seq};
 use stead_journal::memory::MemoryStore;
@@ -219,6 +221,45 @@ async fn decimals_in_base64_and_placeholders_are_found_in_the_fields_that_get_th
             false_values::find(&request.method.descriptor.input(), &row.content, &request.payload);
         assert_eq!(found.first().map(|value| value.field.name()), wanted, "{protobuf:?}");
     }
+}
+
+fn packed(kind: &str, value: &[u8]) -> Vec<u8> {
+    let type_url = format!("type.googleapis.com/{kind}");
+    prost_types::Any { type_url, value: value.to_vec() }.encode_to_vec()
+}
+
+#[test]
+fn placeholders_are_found_inside_an_any() {
+    let source = r#"syntax = "proto3"; import "google/protobuf/any.proto";
+        message Row { string text = 1; } message Change { google.protobuf.Any after = 1; }"#;
+    let descriptors = describe(source, &[]).file_descriptor_set;
+    let pool = prost_reflect::DescriptorPool::decode(&descriptors[..]).unwrap();
+    let field = |input: &str, data: &[u8], payload: &[u8]| {
+        let input = pool.get_message_by_name(input).unwrap();
+        let message = TopicMessage { key: None, headers: Vec::new(), data: data.to_vec().into() };
+        let found = false_values::find(&input, &message, payload);
+        found.first().map(|value| value.field.name().to_owned())
+    };
+    let row = b"\x0a\x1c__debezium_unavailable_value";
+    let longer = b"\x0a\x1d__debezium_unavailable_value?";
+    let deep = (0..1_000).fold(packed("Row", row), |inner, _| packed(ANY, &inner));
+    for (kind, data, as_request, as_field) in [
+        ("Row", &row[..], Some("text"), Some("after")),
+        ("Unknown", &row[..], Some("value"), Some("after")),
+        (ANY, &deep[..], Some("value"), Some("after")),
+        ("Row", &longer[..], None, None),
+    ] {
+        let any = packed(kind, data);
+        assert_eq!(field(ANY, data, &any).as_deref(), as_request, "{kind}");
+        // Prost encodes bytes as a message that has them in field 1.
+        let change = any.encode_to_vec();
+        assert_eq!(field("Change", &change, &change).as_deref(), as_field, "{kind}");
+    }
+    let any = packed("Row", row);
+    let json = br#"{"text": "__debezium_unavailable_value"}"#;
+    assert_eq!(field(ANY, json, &any).as_deref(), Some("text"));
+    let json = br#"{"after": {"@type": "type.googleapis.com/Row", "text": "__debezium_unavailable_value"}}"#;
+    assert_eq!(field("Change", json, &any.encode_to_vec()).as_deref(), Some("after"));
 }
 
 #[tokio::test]
