@@ -77,7 +77,7 @@ async fn command(
     let extent = StreamExtent::of(exchange.call(endpoint, payload, deadline).await)?;
     let mark = async {
         let (pages, address) = journal?;
-        pages.mark(extent.page_before(extent.last, &address)).await.ok()?
+        extent.mark_at(extent.last, &address, &pages).await.ok()?
     };
     // The write is stored, so it must not fail for want of a mark.
     let mark = tokio::time::timeout_at(deadline, mark).await.ok().flatten();

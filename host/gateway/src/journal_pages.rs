@@ -56,8 +56,8 @@ pub struct WantedPage {
     /// The newest event of the entity when it granted the page. None for a part that a stream inherits.
     pub newest: Option<Seq>,
     pub format: PageFormat,
-    /// Asks for no events, but for the mark that a trim has kept of `last`.
-    pub is_trimmed: bool,
+    /// Asks for no events, but for the mark of `last`, which readers no longer get.
+    pub is_gone: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -135,17 +135,15 @@ impl JournalPages {
         Self(Arc::new(Inner { journal, registry, reads, waiting, wanted: Mutex::default() }))
     }
 
-    /// The mark of a page's last event, if the journal is trimmed exactly up to that event.
-    pub async fn trimmed_mark(&self, wanted: WantedPage) -> Result<Option<u64>, Status> {
-        self.mark(WantedPage { is_trimmed: true, ..wanted }).await
-    }
-
-    /// The mark of a page's last event, unless that is no longer kept.
+    /// The mark of a page's last event, unless the store no longer has the time of that event.
     pub async fn mark(&self, wanted: WantedPage) -> Result<Option<u64>, Status> {
-        match self.read(wanted).await {
-            Err(status) if status.code == Code::OutOfRange => Ok(None),
-            page => Ok(page?.mark),
-        }
+        let page = match self.read(wanted.clone()).await {
+            Err(status) if status.code == Code::OutOfRange => {
+                self.read(WantedPage { is_gone: true, ..wanted }).await
+            }
+            page => page,
+        };
+        Ok(page?.mark)
     }
 
     pub async fn read(&self, wanted: WantedPage) -> Result<JournalPage, Status> {
@@ -207,8 +205,8 @@ impl Inner {
             tracing::warn!(%address, %error, "a journal cannot be read for a client");
             Status::unavailable("the journal cannot be read at the moment; read again")
         };
-        if wanted.is_trimmed {
-            let mark = self.trimmed_mark(wanted).await.map_err(unreadable)?;
+        if wanted.is_gone {
+            let mark = self.mark_of_gone(wanted).await.map_err(unreadable)?;
             return Ok(JournalPage { data: None, end: *last, mark, has_lives: false });
         }
         let page =
@@ -247,19 +245,28 @@ impl Inner {
         Ok(JournalPage { data, end, mark, has_lives: lives.is_some() })
     }
 
-    async fn trimmed_mark(&self, wanted: &WantedPage) -> Result<Option<u64>, StoreError> {
-        let beginning = self.journal.beginning(&wanted.address).await?;
-        let Some(at_ms) = beginning.state.and_then(|state| state.at_ms) else { return Ok(None) };
-        if beginning.first.0 - 1 != wanted.last {
-            return Ok(None);
+    async fn mark_of_gone(&self, wanted: &WantedPage) -> Result<Option<u64>, StoreError> {
+        let last = Seq(wanted.last);
+        let Some(at_ms) = self.time_of(&wanted.address, last).await? else { return Ok(None) };
+        // A fork's offset stays valid when the id of its source is used again.
+        if wanted.newest.is_none() {
+            return Ok(Some(mark_of(at_ms, None)));
         }
         let lives = self.stored_lives(wanted).await?;
-        let other_life = other_life(lives.as_ref(), Seq(wanted.last));
-        // A fork's offset stays valid when the id of its source is used again.
-        if wanted.newest.is_none() && other_life.is_some() {
+        Ok(Some(mark_of(at_ms, other_life(lives.as_ref(), last))))
+    }
+
+    /// The time of an event that is still stored, or with which a trim has ended.
+    async fn time_of(&self, address: &Address, seq: Seq) -> Result<Option<u64>, StoreError> {
+        let page = self.journal.events(address, seq, 1, 0).await?;
+        if let Some(event) = page.events.first().filter(|event| event.seq == seq) {
+            return Ok(Some(event.at_ms));
+        }
+        let beginning = self.journal.beginning(address).await?;
+        if beginning.first.0 - 1 != seq.0 {
             return Ok(None);
         }
-        Ok(Some(mark_of(at_ms, other_life)))
+        Ok(beginning.state.and_then(|state| state.at_ms))
     }
 
     /// The lives of the id and the one that readers get, unless all these events are of that one.

@@ -11,9 +11,10 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 use prost::Message as _;
 use stead_proto::stream::v1::{Inherited, Stream};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::error;
-use crate::journal_pages::{PageFormat, WantedPage};
+use crate::journal_pages::{JournalPages, PageFormat, WantedPage};
 use crate::limits;
 use stead_common::{Address, Code, EntityId, Seq, Status};
 
@@ -132,8 +133,28 @@ impl StreamExtent {
         self.page_of(part, position, own)
     }
 
+    /// The mark of the offset at `position`. Only the position 0 has none.
+    pub async fn mark_at(
+        &self,
+        position: u64,
+        own: &Address,
+        pages: &JournalPages,
+    ) -> Result<Option<u64>, Status> {
+        if position == 0 {
+            return Ok(None);
+        }
+        let wanted = self.page_before(position, own);
+        if let Some(mark) = pages.mark(wanted.clone()).await? {
+            return Ok(Some(mark));
+        }
+        // Nothing is left of the event, so offsets with its mark cannot be told from those of another history. New
+        // offsets name its place, and the beginning of the stream's own events, which differs in each life.
+        let place = format!("{}/{}", wanted.address.id, wanted.last);
+        Ok(Some(xxh3_64_with_seed(place.as_bytes(), self.own.after)))
+    }
+
     /// The one event that a reader at `position` has passed last. Only its mark is of use.
-    pub fn page_before(&self, position: u64, own: &Address) -> WantedPage {
+    fn page_before(&self, position: u64, own: &Address) -> WantedPage {
         let part = self.inherited.iter().find(|part| position <= part.end).unwrap_or(&self.own);
         let next = self.page_of(part, position, own);
         let (after, last) = (next.after.saturating_sub(1), next.after);
@@ -149,7 +170,7 @@ impl StreamExtent {
             cut: part.cut,
             newest: part.entity.is_none().then_some(Seq(self.newest)),
             format: self.format.clone(),
-            is_trimmed: false,
+            is_gone: false,
         }
     }
 

@@ -57,15 +57,12 @@ impl StreamReader {
 
     /// Fails unless the position follows the event that the reader has had, in the same life.
     async fn check_mark(&mut self) -> Result<(), Status> {
-        let wanted = self.extent.page_before(self.position, &self.address);
-        let mut found = self.pages.mark(wanted.clone()).await?;
-        if found.is_none() && self.mark.is_some() {
-            found = self.pages.trimmed_mark(wanted).await?;
+        let found = self.extent.mark_at(self.position, &self.address, &self.pages).await?;
+        if self.mark.is_some() && self.mark != found {
+            return Err(other_history());
         }
-        match found {
-            Some(found) if *self.mark.get_or_insert(found) != found => Err(other_history()),
-            _ => Ok(()),
-        }
+        self.mark = found;
+        Ok(())
     }
 
     pub fn offset(&self) -> StreamOffset {
@@ -122,6 +119,6 @@ impl StreamReader {
 }
 
 fn other_history() -> Status {
-    let sentence = "offset is of another history of this stream, as after a restore; begin again with offset=-1";
+    let sentence = "offset is of another history of this stream, as after a restore, or its event is no longer kept; begin again with offset=-1";
     Status::new(Code::OutOfRange, sentence).with_http(410)
 }
