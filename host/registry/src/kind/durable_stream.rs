@@ -53,9 +53,11 @@ pub(super) fn name_newest_event(
 
 /// Keeps deleted and trimmed events out of the stream. A function counts its events from 1 again after a `tombstone`, but
 /// their numbers go on.
-fn name_first_event(answer: &mut Answer, tombstone: Seq, first: Seq) {
+pub(super) fn name_first_event(answer: &mut Answer, tombstone: Seq, first: Seq) {
     let Answer::Reply(reply) = answer else { return };
     let Ok(mut stream) = Stream::decode(reply.clone()) else { return };
+    // A trim must not move a fork's own events up to the inherited ones: readers would pass the hole unawares.
+    let first = if stream.inherited.is_empty() { first } else { tombstone.plus(1) };
     stream.first_event = stream.first_event.saturating_add(tombstone.0).max(first.0);
     stream.last_event = stream.last_event.map(|last| last.saturating_add(tombstone.0));
     *reply = stream.encode_to_vec().into();
