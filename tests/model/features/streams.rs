@@ -65,9 +65,9 @@ fn read(
     }
     let entity = world.expected.entity(name);
     let earlier = &entity.written[..entity.life.began];
-    let is_wrong = |mark: &&String| {
-        earlier.contains(mark) || seen.contains(mark) || world.erased.contains_key(*mark)
-    };
+    let is_deleted = |mark: &&String| earlier.contains(mark) || world.erased.contains_key(*mark);
+    let is_wrong = |mark: &&String| is_deleted(mark) || seen.contains(mark);
+    let outdated: Vec<_> = seen.iter().filter(is_deleted).cloned().collect();
     let wrong: Vec<_> = marks.iter().filter(is_wrong).cloned().collect();
     seen.extend(marks);
     let mut owed = entity.own_marks();
@@ -82,6 +82,10 @@ fn read(
     }
     if !wrong.is_empty() {
         let text = format!("{name} from {from} shows the deleted or repeated {}", brief(&wrong));
+        world.violate(NAME, &text);
+    }
+    if !outdated.is_empty() {
+        let text = format!("{name} accepts {from} after the deletion of {}", brief(&outdated));
         world.violate(NAME, &text);
     }
     Some((offset, seen))

@@ -4,6 +4,7 @@ use proptest::prelude::*;
 use super::*;
 use stead_common::{Message, Seq};
 use stead_journal::{StoredTimer, TimerUpdate};
+use stead_proto::stream::v1::{Inherited, Stream};
 use stead_wasm::{Call, Due, StateChange};
 
 fn outcome() -> Outcome {
@@ -237,6 +238,18 @@ fn only_a_write_to_a_durable_stream_can_forward() {
     assert!(durable_stream::name_newest_event(&mut forward, false).is_ok());
     assert!(matches!(forward.answer, Answer::Forward(_)));
     assert!(durable_stream::name_newest_event(&mut Decision::nothing(Seq(3)), true).is_ok());
+}
+
+#[test]
+fn a_trim_moves_the_beginning_of_a_stream_but_not_the_events_of_a_fork() {
+    for (inherited, first_event) in [(Vec::new(), 9), (vec![Inherited::default()], 4)] {
+        let stream = Stream { inherited, ..Stream::default() };
+        let mut answer = Answer::Reply(prost::Message::encode_to_vec(&stream).into());
+        durable_stream::name_first_event(&mut answer, Seq(3), Seq(9));
+        let Answer::Reply(reply) = answer else { panic!("the reply is gone") };
+        let named: Stream = prost::Message::decode(reply).unwrap();
+        assert_eq!(named.first_event, first_event);
+    }
 }
 
 fn with_calendars(
