@@ -114,7 +114,8 @@ const POLL: &str = "
     SELECT tally.epochs, tally.halted, tally.revision, node.*,
            current_setting('transaction_read_only') AS read_only,
            current_setting('fsync', true) IS DISTINCT FROM 'off' AS syncs
-    FROM (SELECT coalesce(sum(epoch), 0)::bigint AS epochs, count(halted) AS halted,
+    FROM (SELECT coalesce(sum(epoch), 0)::bigint AS epochs,
+                 count(*) FILTER (WHERE halted IS NOT NULL OR has_unchecked_loss) AS halted,
                  (SELECT coalesce(max(revision), 0) FROM deployment) AS revision FROM shard) tally
     LEFT JOIN (SELECT node_id, incarnation, hb, state, process, peer_addr, zone, capacity, version,
                       revision AS served, broken, started_at_ms, lease_ms
@@ -122,7 +123,8 @@ const POLL: &str = "
     ON true";
 
 const SHARDS: &str = "
-    SELECT shard_id, owner, owner_inc, epoch, halted IS NOT NULL AS halted FROM shard ORDER BY shard_id";
+    SELECT shard_id, owner, owner_inc, epoch, (halted IS NOT NULL OR has_unchecked_loss) AS halted
+    FROM shard ORDER BY shard_id";
 
 const NODE: &str = "
     SELECT node_id, incarnation, hb, state, process, peer_addr, zone, capacity, version,
@@ -164,7 +166,8 @@ const CLAIM: &str = "
         SELECT node_id, incarnation FROM node
         WHERE node_id = $1 AND incarnation = $2 AND state = 'active' FOR SHARE),
     free AS (
-        SELECT shard_id FROM shard, me WHERE shard_id = ANY($3) AND owner IS NULL AND halted IS NULL
+        SELECT shard_id FROM shard, me
+        WHERE shard_id = ANY($3) AND owner IS NULL AND halted IS NULL AND NOT has_unchecked_loss
         ORDER BY shard_id FOR UPDATE OF shard SKIP LOCKED)
     UPDATE shard SET owner = me.node_id, owner_inc = me.incarnation, epoch = epoch + 1 FROM free, me
     WHERE shard.shard_id = free.shard_id RETURNING shard.shard_id, shard.epoch";

@@ -51,6 +51,7 @@ const POSTGRES: &[MigrationSource] = &[
     (19, "receipt events", include_str!("../migrations/postgres/0019_receipt_events.sql")),
     (20, "period receipts", include_str!("../migrations/postgres/0020_period_receipts.sql")),
     (21, "trim times", include_str!("../migrations/postgres/0021_trim_times.sql")),
+    (22, "unchecked losses", include_str!("../migrations/postgres/0022_unchecked_losses.sql")),
 ];
 
 pub fn sqlite() -> Migrator {

@@ -23,6 +23,8 @@ pub const STREAM_DRAIN_MAX: Duration = Duration::from_secs(3);
 // Backups and copies of a store.
 /// How long a node that starts tries to compare a separate query database with the journal.
 pub const TABLES_CHECK_MAX: Duration = Duration::from_secs(5);
+/// How often a member checks whether an operator has accepted the loss of a halted shard.
+pub const HALTS_CHECKED_EVERY: Duration = Duration::from_secs(2);
 /// How often a paused node checks whether `stead store resume` has run.
 pub const PAUSE_CHECKED_EVERY: Duration = Duration::from_secs(1);
 /// How often any other member checks that its database still has its cluster.

@@ -3,6 +3,7 @@
 //! A node registers last, when its ports are reserved and all else that may fail is done, because
 //! registering renews the lease. If its start fails after that, it leaves the cluster.
 
+mod halts;
 mod origin;
 
 use std::collections::HashMap;
@@ -298,6 +299,9 @@ impl ClusterMember {
             "peer port",
             router::serve(self.listener, service, stop.clone()),
         );
+        let stores = admin.consumers.views().stores().clone();
+        let resuming =
+            stead_common::spawn_supervised("halts", halts::follow(self.cluster.clone(), stores));
         ServingMember {
             cluster: self.cluster,
             gossip: self.gossip,
@@ -305,6 +309,7 @@ impl ClusterMember {
             serving,
             following: following.abort_handle(),
             _home: self.home,
+            _resuming: AbortOnDropHandle::new(resuming),
         }
     }
 }
@@ -317,6 +322,7 @@ pub struct ServingMember {
     serving: JoinHandle<()>,
     following: AbortHandle,
     _home: AbortOnDropHandle<()>,
+    _resuming: AbortOnDropHandle<()>,
 }
 
 impl ServingMember {

@@ -35,7 +35,7 @@ WITH unfit AS (DELETE FROM pending WHERE command = $4 AND journal = $2 AND id = 
     (SELECT j.seq FROM journal j WHERE j.shard_id = $1 AND j.journal = $2 AND j.id = $3 ORDER BY j.seq DESC LIMIT 1), 0)
     RETURNING 1
 ), unlinked AS (DELETE FROM atomic_change WHERE command = $4 AND journal = $2 AND id = $3 AND EXISTS (SELECT 1 FROM unfit))
-UPDATE shard SET halted = $6, owner = NULL, owner_inc = NULL, epoch = epoch + 1
+UPDATE shard SET halted = $6, has_unchecked_loss = TRUE, owner = NULL, owner_inc = NULL, epoch = epoch + 1
 WHERE shard_id = $1 AND EXISTS (SELECT 1 FROM unfit)";
 
 #[async_trait]

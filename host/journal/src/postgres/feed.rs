@@ -11,7 +11,7 @@ use crate::postgres::inner::PgStore;
 use crate::postgres::query::{changed, get, message, rows, shard_numbers, text};
 use crate::store::{FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, Laggard, WritersPage};
 use crate::stored_row::{StoredRow, laggard, number, position, writers_page};
-use stead_common::{Seq, Shard};
+use stead_common::{Epoch, Fence, Seq, Shard};
 
 /// Reads the lowest possible end of each feed and its events in one snapshot of the database, so no event below that end can
 /// appear later.
@@ -127,6 +127,28 @@ impl FeedStore for PgStore {
         );
         let rows = rows(&self.0.listers, query.bind(shard_numbers(feeds))).await?;
         rows.iter().map(position).collect()
+    }
+
+    async fn accepted_losses(&self) -> Result<Vec<Fence>, StoreError> {
+        let query = sqlx::query(
+            "SELECT shard_id, epoch FROM shard WHERE has_unchecked_loss AND halted IS NULL",
+        );
+        let mut fences = Vec::new();
+        for row in rows(&self.0.listers, query).await? {
+            let shard = Shard(get::<i32>(&row, 0)? as u32);
+            let epoch = Epoch(get::<i64>(&row, 1)? as u64);
+            fences.push(Fence { shard, epoch });
+        }
+        Ok(fences)
+    }
+
+    async fn end_halt(&self, fence: Fence) -> Result<(), StoreError> {
+        let update = sqlx::query(
+            "UPDATE shard SET has_unchecked_loss = FALSE WHERE shard_id = $1 AND epoch = $2",
+        )
+        .bind(fence.shard.0 as i32)
+        .bind(number(fence.epoch.0));
+        changed(&self.0.listers, update).await.map(drop)
     }
 
     async fn groups(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>, StoreError> {

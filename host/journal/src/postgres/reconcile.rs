@@ -198,7 +198,7 @@ impl Inner {
             );
             tracing::error!(%shard, reason, store = self.database.name, "halting a shard");
             sqlx::query(
-                "UPDATE shard SET halted = $2, owner = NULL, owner_inc = NULL, epoch = epoch + 1 \
+                "UPDATE shard SET halted = $2, has_unchecked_loss = TRUE, owner = NULL, owner_inc = NULL, epoch = epoch + 1 \
                  WHERE shard_id = $1 AND halted IS NULL AND (SELECT end_off FROM shard_feed WHERE shard_id = $1) < $3",
             )
             .bind(number)

@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 
 use crate::error::StoreError;
-use stead_common::{Address, Message, Seq, Shard};
+use stead_common::{Address, Fence, Message, Seq, Shard};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeedEntry {
@@ -165,6 +165,16 @@ pub trait FeedStore {
         let mut ends = self.feed_ends().await?;
         ends.retain(|end| feeds.contains(&end.shard));
         Ok(ends)
+    }
+
+    /// The halted shards whose loss an operator has accepted. They stay halted until [`end_halt`](Self::end_halt).
+    async fn accepted_losses(&self) -> Result<Vec<Fence>, StoreError> {
+        Ok(Vec::new())
+    }
+
+    /// Lets nodes claim such a shard. MUST change nothing at another epoch, because the shard may have a new loss.
+    async fn end_halt(&self, _fence: Fence) -> Result<(), StoreError> {
+        Ok(())
     }
 
     /// Names of groups that have a position, ordered (bytewise): at most `limit`, beginning after

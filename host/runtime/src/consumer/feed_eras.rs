@@ -3,6 +3,7 @@
 //! A restored store gives the offsets of the lost events to new ones, and cannot know that it was restored. But every
 //! restore is followed by the start of a node. So each position names its *era*, and each start ends the open era and
 //! records the ends of the feeds. A position is wrong if the store does not know its era, or if it is beyond those ends.
+//! A loss under running nodes halts its shard, and the era ends before that shard resumes.
 //!
 //! Readers begin the eras, so a store without readers has none. An era that has ended keeps one small record.
 

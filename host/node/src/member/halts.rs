@@ -1,0 +1,38 @@
+//! Resumes the halted shards whose loss an operator has accepted.
+//!
+//! New events will take the offsets of the lost ones, so the readers of the feed and the views must learn of the loss
+//! first. That waits for the operator, who may still bring the events back, and then needs the views as they are.
+
+use crate::limits::HALTS_CHECKED_EVERY;
+use stead_cluster::Cluster;
+use stead_journal::StoreError;
+use stead_runtime::consumer::{self, GroupStores};
+
+pub async fn follow(cluster: Cluster, stores: GroupStores) {
+    let view = cluster.view();
+    loop {
+        tokio::time::sleep(HALTS_CHECKED_EVERY).await;
+        let has_halted_shards = view.borrow().shards.iter().any(|row| row.is_halted);
+        if has_halted_shards && let Err(error) = resume_accepted(&stores).await {
+            tracing::warn!(
+                %error,
+                "no halted shard can resume until the store and the query database answer; trying again"
+            );
+        }
+    }
+}
+
+/// Several nodes may do this at once.
+async fn resume_accepted(stores: &GroupStores) -> Result<(), StoreError> {
+    let accepted = stores.journal.accepted_losses().await?;
+    if accepted.is_empty() {
+        return Ok(());
+    }
+    consumer::end_feed_era(&stores.journal).await?;
+    consumer::mark_tables_ahead(stores).await?;
+    for fence in accepted {
+        stores.journal.end_halt(fence).await?;
+        tracing::info!(shard = %fence.shard, "a halted shard resumes");
+    }
+    Ok(())
+}
