@@ -90,6 +90,7 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
     let mut cluster = Setup::nodes(3).server(durable()).start(GUEST).await;
     let standby = cluster.server().standby(false);
     fill(&cluster.host(0).services, "before").await;
+    let kept_position = end_of_feed(&cluster).await;
     standby.catch_up_with(cluster.server());
     // The standby stops replicating.
     standby.sql("postgres", "ALTER SYSTEM SET primary_conninfo = ''");
@@ -97,6 +98,7 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
     let followers = || cluster.number("SELECT count(*) FROM pg_stat_replication");
     wait_for("the standby to fall behind", || followers() == 0);
     fill(&cluster.host(0).services, "lost").await;
+    let lost_position = end_of_feed(&cluster).await;
     let offsets =
         "SELECT string_agg(shard_id || ' ' || end_off, ',' ORDER BY shard_id) FROM shard_feed";
     let offsets = |server: &Server| -> Vec<String> {
@@ -128,4 +130,28 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
         }
     };
     futures_util::future::join_all((0..ENTITIES / 50).map(read)).await;
+
+    cluster.sql("UPDATE shard SET halted = NULL");
+    cluster.all_owned(PATIENCE).await;
+    // As if new events had taken the lost offsets and were purged, so that no event reveals the loss.
+    cluster.sql("UPDATE shard_feed SET min_end = end_off + 1000");
+    for (position, status) in [(kept_position, 200), (lost_position, 400)] {
+        let feed = cluster.host(1).admin.lines(&format!("/v1/feed?from={position}"), &[]).await;
+        assert_eq!(feed.status, status);
+    }
+}
+
+/// The position of a reader that has had every event.
+async fn end_of_feed(cluster: &Cluster) -> String {
+    let mut unread = cluster.number("SELECT count(*) FROM journal");
+    let mut feed = cluster.host(0).admin.lines("/v1/feed?from=beginning", &[]).await;
+    loop {
+        let line = feed.next().await.expect("an event");
+        let Some(data) = line.strip_prefix("data: ") else { continue };
+        unread -= 1;
+        if unread == 0 {
+            let event: serde_json::Value = serde_json::from_str(data).expect("JSON");
+            return event["position"].as_str().expect("a position").to_owned();
+        }
+    }
 }

@@ -158,6 +158,22 @@ async fn a_full_disk_is_told_and_loses_nothing() {
 }
 
 #[tokio::test]
+async fn the_feed_stays_readable_on_a_full_disk() {
+    let host = Host::with_guest(GUEST).await;
+    host.add("ada", "kettle", 1).await.ok();
+    // There is no room even for the era that the first reader begins.
+    host.limit_files(0);
+    host.add("grace", "cup", 1).await.refused(429, "resource_exhausted");
+    let mut feed = host.admin.lines("/v1/feed?from=beginning", &[]).await;
+    let mut line = String::new();
+    while !line.starts_with("data: ") {
+        line = feed.next().await.expect("an event");
+    }
+    host.limit_files(libc::RLIM_INFINITY);
+    assert!(line.contains("kettle"), "{line}");
+}
+
+#[tokio::test]
 async fn a_limit_of_file_sizes_is_a_full_disk() {
     let host = Host::with_guest(GUEST).await;
     let largest = ["stead.db", "stead.db-wal"].map(|file| {

@@ -19,8 +19,8 @@ use sqlx::Executor;
 
 use super::*;
 use crate::{
-    AppendError, EffectId, EntityStore, FeedStore, Journal, NewEffect, OutboxStore, StoredCall,
-    TimerStore, conformance,
+    AppendError, EffectId, EntityStore, FeedStore, Journal, NewEffect, OutboxStore, RetentionStore,
+    ShardChange, StoredCall, TimerStore, TrimmedState, conformance,
 };
 use stead_common::testing::PATIENCE;
 use stead_common::{Address, Epoch, Seq, clock};
@@ -172,6 +172,22 @@ async fn lanes_are_given_up_only_for_a_database_that_syncs_its_own_disk_alone() 
 }
 
 #[tokio::test]
+async fn a_trim_by_an_older_member_does_not_inherit_the_time_of_the_last_one() {
+    let opened = open(1).await;
+    let batch = [conformance::write("a", 0, 5)];
+    opened.store.commit(&batch, &[]).await.unwrap();
+    let address = &batch[0].address;
+    let state = Some(TrimmedState { message: conformance::event("state"), at_ms: Some(1000) });
+    let change = ShardChange::Forget { address: address.clone(), before: Seq(3), state };
+    opened.store.commit(&[], &[ShardWrite { fence: batch[0].fence, change }]).await.unwrap();
+    assert_eq!(opened.store.beginning(address).await.unwrap().state.unwrap().at_ms, Some(1000));
+
+    // A node of 0.2.0 knows neither `at_seq` nor `at_ms`.
+    opened.sql("UPDATE base SET seq = 4; UPDATE forgotten SET before = 5").await;
+    assert_eq!(opened.store.beginning(address).await.unwrap().state.unwrap().at_ms, None);
+}
+
+#[tokio::test]
 async fn old_snapshots_are_deleted() {
     let opened = open(1).await;
     for after in 0..5 {
@@ -237,6 +253,16 @@ async fn a_shard_that_lost_acknowledged_events_is_halted() {
         halted = 'events 2 to 3 were acknowledged and are missing: the database lost them'";
     assert_eq!(opened.number(halted).await, 1);
     assert_eq!(opened.number("SELECT count(*) FROM journal").await, 1);
+
+    assert!(opened.store.accepted_losses().await.unwrap().is_empty());
+    opened.sql("UPDATE shard SET halted = NULL").await;
+    let claim = Claim::take(&opened.url).await.unwrap();
+    assert!(claim.shards().is_empty(), "the shard was claimed before its readers were checked");
+    let accepted = Fence { shard: Shard(0), epoch: Epoch(2) };
+    opened.store.end_halt(batch[0].fence).await.unwrap();
+    assert_eq!(opened.store.accepted_losses().await.unwrap(), [accepted]);
+    opened.store.end_halt(accepted).await.unwrap();
+    assert!(opened.store.accepted_losses().await.unwrap().is_empty());
 }
 
 #[tokio::test]
