@@ -8,7 +8,7 @@
 //! small transactions, and `trim.rs` stores a state in their place. An erasure (`erase.rs`) does not wait for
 //! consumers. While tasks are overdue, `entity/endings/pace.rs` slows down the commands that cause more of them.
 
-mod kept_claims;
+mod beyond_reach;
 mod outcome;
 mod readers;
 mod record;
@@ -42,7 +42,7 @@ use crate::driver::{DrivenWork, WorkKind};
 use crate::entity::Entities;
 use crate::replicated::Replicated;
 use crate::request::CallError;
-use crate::retention::kept_claims::KeptClaims;
+use crate::retention::beyond_reach::ReachWarnings;
 use crate::retention::outcome::RetentionNode;
 use stead_common::{Address, Status, clock};
 use stead_journal::Journal;
@@ -75,7 +75,7 @@ impl Retention {
             consumers,
             replicated,
             log_file,
-            kept_claims: KeptClaims::default(),
+            reach_warnings: ReachWarnings::default(),
         };
         let node = Arc::new(node);
         let (driver, clearance) =

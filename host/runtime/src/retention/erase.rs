@@ -18,7 +18,7 @@ use crate::request::CallError;
 use crate::retention::outcome::{RetentionNode, fence_of};
 use crate::retention::purge::row_deletion;
 use crate::retention::readers::{JournalReaders, feed_of};
-use crate::retention::{effects, late_forks, log, messages, unread};
+use crate::retention::{beyond_reach, effects, late_forks, log, messages, unread};
 use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, Seq, Status};
@@ -181,8 +181,9 @@ impl Erasing<'_> {
             erased.dead_letters += late;
             journal.overwrite_deleted().await.map_err(unreadable)?;
         }
-        erased.beyond_reach.extend(warn_of_older_nodes(journal).await.map_err(unreadable)?);
-        erased.beyond_reach.extend(node.kept_claims.warn(&node.registry, &address.journal));
+        erased.beyond_reach.extend(warning_of_older_nodes(journal).await.map_err(unreadable)?);
+        erased.beyond_reach.extend(beyond_reach::claims_of_connections(&node.registry.live()));
+        node.reach_warnings.write(&node.registry, &address.journal, &erased.beyond_reach);
         let done: Vec<_> =
             tasks.into_iter().map(|task| TaskOutcome { task, again: None }).collect();
         journal.end_tasks(&done).await.map_err(unreadable)?;
@@ -321,9 +322,8 @@ impl Erasing<'_> {
     }
 }
 
-/// The age of work came with the same level as removed targets. The log has the warning too, because an entity that
-/// erases itself gets no report.
-async fn warn_of_older_nodes(journal: &Journal) -> Result<Option<String>, StoreError> {
+/// The age of work came with the same level as removed targets.
+async fn warning_of_older_nodes(journal: &Journal) -> Result<Option<String>, StoreError> {
     let older = journal.require_level(NodeLevel::REMOVED_TARGETS).await?;
     if older.is_empty() {
         return Ok(None);
@@ -333,7 +333,6 @@ async fn warn_of_older_nodes(journal: &Journal) -> Result<Option<String>, StoreE
          letter; when all nodes are updated, repeat the erasure and look at `stead dead-letters list`",
         older.join(", ")
     );
-    tracing::warn!(warning, "an entity was erased during a rolling update");
     Ok(Some(warning))
 }
 

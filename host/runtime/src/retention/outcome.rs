@@ -15,7 +15,7 @@ use crate::limits::{
     RETENTION_BACKOFF_MAX, RETENTION_BACKOFF_MIN, RETENTION_LOOKS_EVERY, RETENTION_REASON_BYTES_MAX,
 };
 use crate::replicated::Replicated;
-use crate::retention::kept_claims::KeptClaims;
+use crate::retention::beyond_reach::ReachWarnings;
 use stead_common::telemetry::ResultLabels;
 use stead_common::{Address, Fence, backoff, clock, shrunk, text};
 use stead_journal::{Journal, RetentionTask, StoreError, TaskAgain, TaskKind, TaskOutcome};
@@ -33,7 +33,7 @@ pub struct RetentionNode {
     pub consumers: Consumers,
     pub replicated: Replicated,
     pub log_file: Option<PathBuf>,
-    pub kept_claims: KeptClaims,
+    pub reach_warnings: ReachWarnings,
 }
 
 impl RetentionNode {
