@@ -227,7 +227,7 @@ pub struct ServeArgs {
     #[arg(long, value_name = "TIME", help_heading = "Limits")]
     pub clock_patience: Option<String>,
 
-    /// File to which the node adds its erasures, for `stead store restore`; best on another disk [env: STEAD_ERASURE_LOG] [default: erasures.jsonl in the data directory of a single node]
+    /// File in which the node keeps a copy of the erasure log, for restores; best on another disk [env: STEAD_ERASURE_LOG] [default: erasures.jsonl in the data directory]
     #[arg(long, value_name = "FILE", help_heading = "Limits")]
     pub erasure_log: Option<String>,
 

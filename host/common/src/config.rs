@@ -130,7 +130,7 @@ pub struct Config {
     pub purge_after: Duration,
     /// How long a jump of the clock must last until it is believed.
     pub clock_patience: Duration,
-    /// None: a single node has the file in its data directory, and a member of a cluster has none.
+    /// None: the file is in the data directory.
     pub erasure_log: Option<PathBuf>,
     /// None: the tables of views are in the data directory, or in the cluster's database.
     pub query_store: Option<Secret>,

@@ -2,6 +2,7 @@
 
 mod phases;
 
+mod erasures;
 mod restores;
 mod stores;
 
@@ -73,7 +74,7 @@ impl RunningNode {
         let data_dir = config.data_dir.canonicalize().unwrap_or(config.data_dir.clone());
         let gateway = open_gateway(config).await?;
 
-        let NodeStores { journal, tables, database, bootstrap, clock } =
+        let NodeStores { journal, tables, database, bootstrap, clock, erasures } =
             NodeStores::open(config, &data_dir, &metrics).await?;
         phases.done("journal");
         let base =
@@ -88,7 +89,7 @@ impl RunningNode {
         let views = Views::new(base.journal.clone(), tables);
         let facts = facts(config, &base, ports.addresses.services_url(), started_at_ms);
         let WorkingNode { admin, router, rollouts, upkeep } =
-            WorkingNode::start(config, base, member.as_ref(), &views, publisher, facts)?;
+            WorkingNode::start(config, base, member.as_ref(), &views, publisher, facts, erasures);
         let parts = parts(config, &admin, router, views);
         let live_queries = parts.live_queries.clone();
 

@@ -45,6 +45,8 @@ pub struct ClusterBootstrap {
     record: ClusterRecord,
     tls: tls::PeerIdentity,
     renewals: HashMap<NodeId, u64>,
+    /// No other node was seen running on the store.
+    pub is_first_node: bool,
     /// Host and database, for the banner.
     pub store: String,
 }
@@ -85,7 +87,8 @@ impl ClusterBootstrap {
         if let Some(reason) = &origin.paused {
             journal.pause().begin(reason);
         }
-        Ok((Self { identity, record, tls, renewals: origin.renewals, store: name }, journal))
+        let origin::StoreOrigin { renewals, is_first_node, .. } = origin;
+        Ok((Self { identity, record, tls, renewals, is_first_node, store: name }, journal))
     }
 }
 

@@ -9,6 +9,9 @@
 //! consumers. While tasks are overdue, `entity/endings/pace.rs` slows down the commands that cause more of them.
 
 mod beyond_reach;
+pub mod log;
+mod log_file;
+
 mod outcome;
 mod readers;
 mod record;
@@ -24,8 +27,10 @@ mod purge;
 mod trim;
 
 mod erase;
-pub mod log;
 pub mod reapply;
+
+mod log_follower;
+pub mod lost_erasures;
 
 mod fast_clock;
 mod survey;
@@ -34,7 +39,6 @@ mod work;
 #[cfg(test)]
 mod tests;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::consumer::Consumers;
@@ -43,30 +47,33 @@ use crate::entity::Entities;
 use crate::replicated::Replicated;
 use crate::request::CallError;
 use crate::retention::beyond_reach::ReachWarnings;
+use crate::retention::lost_erasures::LostErasures;
 use crate::retention::outcome::RetentionNode;
-use stead_common::{Address, Status, clock};
+use stead_common::{Address, Status};
 use stead_journal::Journal;
 use stead_registry::Registry;
 
 pub use erase::Erased;
 pub use expire::expiry_of;
+pub use log_file::ErasureFile;
 
 /// Cheap to clone.
 #[derive(Clone)]
 pub struct Retention {
     node: Arc<RetentionNode>,
+    lost_erasures: Option<Arc<LostErasures>>,
     _loops: Arc<[DrivenWork]>,
 }
 
 impl Retention {
-    /// `log_file` gets a copy of the erasure log.
     pub fn start(
         registry: Registry,
         journal: Journal,
         entities: Entities,
         consumers: Consumers,
         replicated: Replicated,
-        log_file: Option<PathBuf>,
+        log_file: ErasureFile,
+        lost_erasures: Option<LostErasures>,
     ) -> Self {
         let node = RetentionNode {
             registry,
@@ -85,9 +92,14 @@ impl Retention {
             driver.drive(work::DueTasks { node: node.clone(), clearance }),
             driver.drive(work::BegunErasures(node.clone())),
             driver.drive(survey::RetentionSurvey::new(node.clone())),
-            driver.drive(log::ErasureFollower { node: node.clone(), looked_ms: clock::unix_ms() }),
+            driver.drive(log_follower::ErasureFollower(node.clone())),
         ];
-        Self { node, _loops: loops.into() }
+        Self { node, lost_erasures: lost_erasures.map(Arc::new), _loops: loops.into() }
+    }
+
+    /// As the node found them at its start. The store gets them back only while no node runs.
+    pub fn lost_erasures(&self) -> Option<&LostErasures> {
+        self.lost_erasures.as_deref()
     }
 
     /// Erases an entity of this node, with the forks that it still has. Goes on if the future is dropped.

@@ -7,6 +7,7 @@ mod erasures;
 mod forks;
 mod gate;
 mod lives;
+mod lost_erasures;
 mod offsets;
 mod old_work;
 mod older_releases;

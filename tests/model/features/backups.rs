@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::calls::sink;
-use crate::nodes::{Nodes, output};
-use crate::operation::{Feature, Operation};
+use crate::nodes::{Nodes, output, text};
+use crate::operation::{Feature, Invariant, Operation};
 use crate::world::{Backup, World};
 
 pub const FEATURE: Feature = Feature {
@@ -40,8 +40,28 @@ pub const FEATURE: Feature = Feature {
     ],
     pairs: &[("backup", "restore-backup"), ("pause", "resume")],
     calm: resume,
-    invariants: &[],
+    invariants: &[Invariant { name: "each node has the store's erasure log", check: logs_agree }],
 };
+
+/// Otherwise a node could not tell that a restore has brought erased entities back.
+fn logs_agree(world: &mut World) -> Vec<String> {
+    let stored = world.nodes.list("/v1/erasures?pageSize=1000", "erasures");
+    let mut stored: Vec<&str> = stored.iter().map(|entry| text(&entry["hash"])).collect();
+    stored.sort_unstable();
+    let mut faults = Vec::new();
+    for node in &world.nodes.all {
+        let file = node.data.join("erasures.jsonl");
+        let lines = std::fs::read_to_string(&file).unwrap_or_default();
+        let entries: Vec<serde_json::Value> =
+            lines.lines().flat_map(serde_json::from_str).collect();
+        let mut copied: Vec<&str> = entries.iter().map(|entry| text(&entry["hash"])).collect();
+        copied.sort_unstable();
+        if copied != stored {
+            faults.push(format!("{} has {copied:?} instead of {stored:?}", file.display()));
+        }
+    }
+    faults
+}
 
 fn backup(world: &mut World, _: &[&str]) {
     // Without a position in the backup, that of the broker would count.

@@ -145,6 +145,16 @@ impl Admin {
         findings
     }
 
+    pub(super) fn check_lost_erasures(&self) -> Option<Finding> {
+        let lost = self.retention.lost_erasures()?;
+        let finding = if lost.entities > 0 {
+            Finding::problem("restored_erased_entities", lost.summary())
+        } else {
+            Finding::notice("lost_erasures", lost.summary())
+        };
+        Some(finding.advice(lost.advice()))
+    }
+
     /// The newest crash of each entity type.
     pub(super) fn check_crashed_entities(&self) -> Vec<Finding> {
         let mut crashes = Vec::new();

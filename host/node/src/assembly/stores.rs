@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::assembly::erasures::CheckedErasures;
 use crate::assembly::restores;
 use crate::member::ClusterBootstrap;
 use crate::{limits, process};
@@ -27,6 +28,7 @@ pub struct NodeStores {
     pub bootstrap: Option<ClusterBootstrap>,
     /// Keeps the node's time with the store's.
     pub clock: Option<AbortOnDropHandle<()>>,
+    pub erasures: CheckedErasures,
 }
 
 impl NodeStores {
@@ -45,6 +47,8 @@ impl NodeStores {
         let clock = store_clock::start(&journal, config.clock_patience)
             .await
             .context("the store's clock cannot be read")?;
+        let is_first_node = bootstrap.as_ref().is_none_or(|bootstrap| bootstrap.is_first_node);
+        let erasures = CheckedErasures::open(config, data_dir, &journal, is_first_node).await?;
         let tables = query_database(config, data_dir, bootstrap.as_ref())?;
         restores::check_feed(&journal).await;
         // Other tables are backed up and restored together with the journal.
@@ -52,7 +56,7 @@ impl NodeStores {
             let stores = GroupStores { journal: journal.clone(), database: tables.clone() };
             restores::check_tables(&stores).await;
         }
-        Ok(Self { journal, tables, database, bootstrap, clock })
+        Ok(Self { journal, tables, database, bootstrap, clock, erasures })
     }
 }
 

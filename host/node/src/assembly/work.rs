@@ -1,11 +1,11 @@
 //! Starts what runs on top of the entities: the other kinds of function, and the work in the background.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::assembly::base::NodeBase;
+use crate::assembly::erasures::CheckedErasures;
 use crate::member::ClusterMember;
 use stead_admin::{Admin, NodeFacts, Readiness};
 use stead_common::config::Config;
@@ -16,7 +16,7 @@ use stead_runtime::consumer::{Consumers, EventOutlets, Views};
 use stead_runtime::driver::DrivenWork;
 use stead_runtime::functions::{Functions, FunctionsSetup};
 use stead_runtime::receipt_sweep::ReceiptSweep;
-use stead_runtime::retention::{self, Retention};
+use stead_runtime::retention::Retention;
 use stead_runtime::rollout;
 use stead_runtime::router::Router;
 use stead_runtime::topic::TopicPublisher;
@@ -41,8 +41,9 @@ impl WorkingNode {
         views: &Views,
         publisher: TopicPublisher,
         facts: NodeFacts,
-    ) -> anyhow::Result<Self> {
-        let NodeBase { data_dir, metrics, journal, secrets, registry, entities, shadow } = base;
+        erasures: CheckedErasures,
+    ) -> Self {
+        let NodeBase { metrics, journal, secrets, registry, entities, shadow, .. } = base;
         let Functions { router, actions, replicated, topics, caller } =
             Functions::start(FunctionsSetup {
                 entities: entities.clone(),
@@ -66,7 +67,8 @@ impl WorkingNode {
             entities.clone(),
             consumers.clone(),
             replicated.clone(),
-            erasure_log(config, &data_dir)?,
+            erasures.file,
+            erasures.lost,
         );
         let upkeep = vec![
             driver.drive(ReceiptSweep::new(registry.clone(), journal.clone(), topics.clone())),
@@ -90,7 +92,7 @@ impl WorkingNode {
             membership,
             facts: Arc::new(facts),
         };
-        Ok(Self { admin, router, rollouts, upkeep })
+        Self { admin, router, rollouts, upkeep }
     }
 }
 
@@ -103,12 +105,4 @@ fn start_rollouts(
     let nodes = move || cluster.as_ref().map_or(1, |cluster| cluster.status().members.len());
     let rollouts = rollout::run(registry.clone(), verifier.clone(), Box::new(nodes));
     AbortOnDropHandle::new(spawn_essential("rollouts", rollouts))
-}
-
-/// A member of a cluster has one only if it is given one.
-fn erasure_log(config: &Config, data_dir: &Path) -> std::io::Result<Option<PathBuf>> {
-    match &config.erasure_log {
-        Some(file) => std::path::absolute(file).map(Some),
-        None => Ok(config.cluster.is_none().then(|| data_dir.join(retention::log::FILE))),
-    }
 }

@@ -39,6 +39,8 @@ pub struct StoreOrigin {
     pub renewals: HashMap<NodeId, u64>,
     /// Why effects, timers and consumers must wait for an operator.
     pub paused: Option<String>,
+    /// No other node was seen renewing its lease in this store.
+    pub is_first_node: bool,
 }
 
 /// What the addresses of the store's nodes show. Later ones weigh more.
@@ -107,7 +109,7 @@ async fn examine_once(
         );
     }
     let renewals = nodes.iter().map(|node| (node.id, node.renewals)).collect();
-    Ok(StoreOrigin { renewals, paused })
+    Ok(StoreOrigin { renewals, paused, is_first_node: found.is_some() })
 }
 
 /// A real restore moves the rows just as a drill does. It differs in that the former nodes are stopped.

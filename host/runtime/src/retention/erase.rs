@@ -6,8 +6,6 @@
 //! SQLite overwrites what it deletes, and a checkpoint clears the copies of rows that it has moved (`sqlite/gaps.rs` of
 //! `stead-journal`). So once an erasure has emptied the write-ahead log, no file has the data.
 
-use std::path::Path;
-
 use prost::Message as _;
 
 use crate::consumer::{self, GroupStores, JournalGroup};
@@ -98,8 +96,7 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
 
 /// Finishes the erasure of an entity whose history the caller has claimed, if one is unfinished.
 pub async fn finish_here(node: &RetentionNode, address: &Address) -> Result<Erased, CallError> {
-    let erasure =
-        Erasing { stores: node.stores(), node: Some(node), log_file: node.log_file.as_deref() };
+    let erasure = Erasing { stores: node.stores(), node: Some(node) };
     let erased = erasure.finish(address).await?;
     match late_forks::begin_requested(node, address).await? {
         true => erasure.finish(address).await,
@@ -111,7 +108,6 @@ pub struct Erasing<'a> {
     pub stores: &'a GroupStores,
     /// None if no node runs on the store. The task then stays, for what only a node knows.
     pub node: Option<&'a RetentionNode>,
-    pub log_file: Option<&'a Path>,
 }
 
 impl Erasing<'_> {
@@ -172,7 +168,8 @@ impl Erasing<'_> {
             let origin =
                 journal.origins(std::slice::from_ref(address)).await.map_err(unreadable)?.pop();
             let life = LifeId { origin: origin.unwrap_or_default(), began_ms: detail.began_ms };
-            let entry = log::add(journal, address, life, self.log_file).await?;
+            let entry = log::add(journal, address, life).await?;
+            node.log_file.add(journal, vec![entry]).await?;
             node.entities.endings().log.note(&entry).await;
         }
         // Until the log had the entry, a subscription could store another dead letter.

@@ -1,25 +1,19 @@
 //! The erasure log. It has salted hashes instead of ids, and lets an operator repeat erasures after restoring a backup.
 //!
-//! A backup has only the entries from before it. So a single node also writes them to a file, with
+//! A backup has only the entries from before it. So each node also writes them to a file, with
 //! one JSON object in each line.
 
 use std::collections::{BTreeSet, HashMap};
-use std::fs::OpenOptions;
-use std::io::{self, Write};
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
 use crate::entity::endings::erasures::hash;
 use crate::entity::store_errors::unreadable;
-use crate::limits::{
-    ERASURE_LINE_BYTES_MAX, ERASURE_LOG_BYTES_MAX, ERASURES_REREAD_FOR, LIST_PAGE_MAX,
-    RETENTION_LOOKS_EVERY,
-};
-use crate::retention::outcome::RetentionNode;
+use crate::limits::{ERASURE_LINE_BYTES_MAX, ERASURE_LOG_BYTES_MAX, LIST_PAGE_MAX};
 use stead_common::{Address, Seq, Status, clock, text_file};
 use stead_journal::{Erasure, Journal, LifeId, StoreError, StoredEvent};
 
@@ -60,6 +54,11 @@ impl ErasureIndex {
     }
 }
 
+/// Tells entries apart. It has no life, because an earlier release exports entries without one.
+pub(super) fn key(entry: &Erasure) -> (u64, [u8; 32]) {
+    (entry.at_ms, entry.hash)
+}
+
 /// With the end of the line.
 pub fn line(entry: &Erasure) -> String {
     let (salt, hash) = (hex::encode(entry.salt), hex::encode(entry.hash));
@@ -78,20 +77,43 @@ pub fn entry(at_ms: u64, salt: &str, hash: &str, life: &str) -> Option<Erasure> 
 
 /// The error is a sentence that names the file.
 pub fn read_file(path: &Path) -> Result<Vec<Erasure>, String> {
-    let text = text_file::read(path, ERASURE_LOG_BYTES_MAX);
-    let text = text.map_err(|error| format!("{} cannot be read: {error}", path.display()))?;
+    let name = path.display();
+    let failed = |error: io::Error| format!("{name} cannot be read: {error}");
     let mut entries = Vec::new();
-    for (number, line) in (1..).zip(text.lines().map(str::trim)).filter(|(_, it)| !it.is_empty()) {
+    for (number, line) in (1..).zip(lines_of(path).map_err(failed)?.split(b'\n')) {
+        let line = line.map_err(failed)?;
+        let line = String::from_utf8_lossy(&line);
+        // Files that were joined may each begin with a byte order mark.
+        let line = line.trim_start_matches('\u{feff}').trim();
+        if line.is_empty() {
+            continue;
+        }
         let parsed = serde_json::from_str::<ErasureLine>(line).ok();
-        entries.push(parsed.and_then(|it| entry(it.time_ms, &it.salt, &it.hash, &it.life)).ok_or_else(|| {
+        let parsed =
+            parsed.and_then(|line| entry(line.time_ms, &line.salt, &line.hash, &line.life));
+        entries.push(parsed.ok_or_else(|| {
             format!(
-                "line {number} of {} is no entry of an erasure log; name a whole file that `stead erasures export` or a \
-                 node has written",
-                path.display()
+                "line {number} of {name} is no entry of an erasure log; name a whole file that `stead erasures export` \
+                 or a node has written"
             )
         })?);
     }
     Ok(entries)
+}
+
+/// Each start of a node reads its file, so only a file that an editor has changed is decoded in memory.
+fn lines_of(path: &Path) -> io::Result<Box<dyn BufRead>> {
+    let file = File::open(path)?;
+    let length = file.metadata()?.len();
+    let mut reader = BufReader::new(file);
+    let beginning = reader.fill_buf()?;
+    let is_as_written = beginning.starts_with(b"{\"") && !beginning.contains(&b'\r');
+    // A pipe has no length.
+    if is_as_written && path.is_file() && length <= ERASURE_LOG_BYTES_MAX as u64 {
+        return Ok(Box::new(reader.take(length)));
+    }
+    let text = text_file::read_from(reader, ERASURE_LOG_BYTES_MAX)?;
+    Ok(Box::new(io::Cursor::new(text)))
 }
 
 /// What stays the same when a file or its directory is renamed, and differs for a copy.
@@ -129,7 +151,7 @@ pub fn append_to_file(path: &Path, entries: &[Erasure]) -> io::Result<()> {
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     match path.parent().filter(|dir| length == 0 && dir.is_dir()) {
-        Some(dir) => std::fs::File::open(dir)?.sync_all(),
+        Some(dir) => File::open(dir)?.sync_all(),
         None => Ok(()),
     }
 }
@@ -166,7 +188,6 @@ pub(super) async fn add(
     journal: &Journal,
     address: &Address,
     life: LifeId,
-    file: Option<&Path>,
 ) -> Result<Erasure, Status> {
     let mut salt = [0; 16];
     match journal.erasures(None, 1).await.map_err(unreadable)?.first() {
@@ -176,60 +197,7 @@ pub(super) async fn add(
     let entry =
         Erasure { at_ms: clock::unix_ms(), salt, hash: hash(&salt, address), life: Some(life) };
     journal.add_erasure(&entry).await.map_err(unreadable)?;
-    write(journal, file, vec![entry]).await?;
     Ok(entry)
-}
-
-/// A file that is new gets the whole log instead of these entries.
-pub(super) async fn write(
-    journal: &Journal,
-    file: Option<&Path>,
-    mut entries: Vec<Erasure>,
-) -> Result<(), Status> {
-    let Some(file) = file.map(Path::to_owned) else { return Ok(()) };
-    if !file.exists() {
-        entries = all(journal, None).await.map_err(unreadable)?;
-    }
-    let name = file.display().to_string();
-    let written = tokio::task::spawn_blocking(move || append_to_file(&file, &entries)).await;
-    written.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(|error| {
-        Status::unavailable(format!("the erasure log {name} cannot be written: {error}"))
-    })
-}
-
-/// Drops what this node has in memory of entities that other nodes erase.
-pub(super) struct ErasureFollower {
-    pub node: Arc<RetentionNode>,
-    /// When the last look began.
-    pub looked_ms: u64,
-}
-
-impl ShardWork for ErasureFollower {
-    const KIND: WorkKind = WorkKind::Retention;
-    const STOPS: StopStage = StopStage::BeforeHandOver;
-    const FAILURE: &'static str = "cannot read the erasure log yet";
-    const RUNS_IN_PAUSE: bool = true;
-
-    async fn step(&mut self, _: &WorkStep) -> Result<NextStep, WorkError> {
-        let node = &self.node;
-        if node.journal.owned_shards().is_alone() {
-            return Ok(NextStep::WhenWoken);
-        }
-        let (began_ms, addresses) = (clock::unix_ms(), node.entities.remembered_entities());
-        if !addresses.is_empty() {
-            let at_ms =
-                self.looked_ms.min(began_ms).saturating_sub(ERASURES_REREAD_FOR.as_millis() as u64);
-            let after = Erasure { at_ms, hash: [0; 32], salt: [0; 16], life: None };
-            let index = ErasureIndex::of(&all(&node.journal, Some(after)).await?);
-            for address in &addresses {
-                if let Some(at_ms) = index.erased_ms(address) {
-                    node.entities.forget_erased(address, at_ms);
-                }
-            }
-        }
-        self.looked_ms = began_ms;
-        Ok(NextStep::After(RETENTION_LOOKS_EVERY))
-    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The tasks of one step, and what becomes of them.
 
 use std::collections::{BTreeMap, HashMap};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use crate::limits::{
 };
 use crate::replicated::Replicated;
 use crate::retention::beyond_reach::ReachWarnings;
+use crate::retention::log_file::ErasureFile;
 use stead_common::telemetry::ResultLabels;
 use stead_common::{Address, Fence, backoff, clock, shrunk, text};
 use stead_journal::{Journal, RetentionTask, StoreError, TaskAgain, TaskKind, TaskOutcome};
@@ -32,7 +32,7 @@ pub struct RetentionNode {
     pub entities: Entities,
     pub consumers: Consumers,
     pub replicated: Replicated,
-    pub log_file: Option<PathBuf>,
+    pub log_file: ErasureFile,
     pub reach_warnings: ReachWarnings,
 }
 

@@ -51,13 +51,11 @@ pub async fn log_files_of(journal: &Journal) -> Result<Vec<PathBuf>, StoreError>
 /// the entities that were erased. It can be repeated after an interruption.
 pub async fn reapply(stores: &GroupStores, entries: &[Erasure]) -> Result<(usize, usize), Status> {
     let journal = &stores.journal;
-    // An earlier release exports entries without their lives.
-    let name = |it: &Erasure| (it.at_ms, it.hash);
     let mut known: BTreeSet<_> =
-        log::all(journal, None).await.map_err(unreadable)?.iter().map(name).collect();
+        log::all(journal, None).await.map_err(unreadable)?.iter().map(log::key).collect();
     let mut new = entries.to_vec();
     new.sort_by_key(|it| it.life.is_none());
-    new.retain(|it| known.insert(name(it)));
+    new.retain(|it| known.insert(log::key(it)));
     if new.is_empty() {
         return Ok((0, 0));
     }
@@ -99,7 +97,7 @@ pub async fn reapply(stores: &GroupStores, entries: &[Erasure]) -> Result<(usize
 }
 
 /// The entities that have had an erased life, each with the tombstone after the last one.
-async fn erased_ones(
+pub(super) async fn erased_ones(
     journal: &Journal,
     index: &ErasureIndex,
 ) -> Result<BTreeMap<Address, Seq>, StoreError> {
@@ -240,5 +238,5 @@ async fn erase(stores: &GroupStores, address: &Address, end: Seq) -> Result<(), 
         timers.note(journal.metrics());
     }
     undone.note(journal.metrics(), address.journal.as_str());
-    Erasing { stores, node: None, log_file: None }.finish(address).await.map(drop)
+    Erasing { stores, node: None }.finish(address).await.map(drop)
 }

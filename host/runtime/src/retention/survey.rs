@@ -72,17 +72,16 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
     {
         return Ok(());
     }
+    // The file exists from the start, so that a restore can tell a log without entries from a lost one.
+    if let Err(status) = node.log_file.create(journal).await {
+        tracing::warn!(error = status.message, "no erasure can be finished");
+    }
     let mut stored = RetentionRecord::read(journal).await?;
     if is_leader {
         let record = &mut stored.value;
         record.note_streams(&live);
-        // The file exists from the start, so that a restore can tell a log without entries from a lost one.
-        if let Err(status) = log::write(journal, node.log_file.as_deref(), Vec::new()).await {
-            tracing::warn!(error = status.message, "no erasure can be finished");
-        }
-        record.log_identity = node.log_file.as_deref().and_then(log::identity).unwrap_or_default();
-        let log_file = node.log_file.as_ref().map(|file| file.to_string_lossy().into_owned());
-        record.log_file = log_file.unwrap_or_default();
+        record.log_identity = log::identity(node.log_file.path()).unwrap_or_default();
+        record.log_file = node.log_file.path().to_string_lossy().into_owned();
         if !record.has_scanned_entities {
             from_ca77ce74::scan_entities(journal, node.entities.endings().purge_after).await?;
             record.has_scanned_entities = true;

@@ -1,0 +1,146 @@
+//! A node's copy of the erasure log. It is outside the store, so a restored backup does not take its entries away.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use tokio::sync::Mutex;
+
+use crate::entity::store_errors::unreadable;
+use crate::limits::{ERASURES_REREAD_FOR, LIST_PAGE_MAX};
+use crate::retention::log;
+use stead_common::{Status, clock};
+use stead_journal::{Erasure, Journal};
+
+pub struct ErasureFile {
+    path: PathBuf,
+    /// Its lock also keeps two writers apart.
+    end: Mutex<CopiedEnd>,
+}
+
+/// The end of the log is read again and again, because other nodes may store their entries late.
+struct CopiedEnd {
+    since_ms: u64,
+    /// The file has these entries from that time on.
+    entries: BTreeSet<Erasure>,
+}
+
+impl ErasureFile {
+    pub fn new(path: PathBuf) -> Self {
+        let end = CopiedEnd { since_ms: reread_from_ms(), entries: BTreeSet::new() };
+        Self { path, end: Mutex::new(end) }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the entries of the file that the store lacks, and adds those that the file lacks.
+    pub(super) async fn reconcile(&self, journal: &Journal) -> Result<Vec<Erasure>, Status> {
+        let mut end = self.end.lock().await;
+        // This removes a line that a crash has cut off. A file that cannot be written can still be compared.
+        let mut written = self.append(Vec::new()).await;
+        let of_file = self.read().await?;
+        let mut is_stored = vec![false; of_file.len()];
+        let mut after = None;
+        loop {
+            let page = journal.erasures(after.as_ref(), LIST_PAGE_MAX).await.map_err(unreadable)?;
+            let mut new = Vec::new();
+            for entry in &page {
+                match of_file.binary_search_by_key(&log::key(entry), log::key) {
+                    Ok(index) => is_stored[index] = true,
+                    Err(_) => new.push(*entry),
+                }
+            }
+            if written.is_ok() && !new.is_empty() {
+                written = self.append(new).await;
+            }
+            if written.is_ok() {
+                end.note(&page);
+            }
+            if page.len() < LIST_PAGE_MAX {
+                break;
+            }
+            after = page.last().copied();
+        }
+        if let Err(status) = written {
+            tracing::warn!(error = status.message, "no erasure can be finished");
+        }
+        let lost = of_file.into_iter().zip(is_stored).filter(|(_, is_stored)| !is_stored);
+        Ok(lost.map(|(entry, _)| entry).collect())
+    }
+
+    /// Gives the whole log to a file that is not there.
+    pub(super) async fn create(&self, journal: &Journal) -> Result<(), Status> {
+        if !self.path.exists() {
+            self.reconcile(journal).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds entries that the store has, and returns once they are on the disk.
+    pub(super) async fn add(
+        &self,
+        journal: &Journal,
+        mut entries: Vec<Erasure>,
+    ) -> Result<(), Status> {
+        self.create(journal).await?;
+        let mut end = self.end.lock().await;
+        entries.retain(|entry| !end.entries.contains(entry));
+        if !entries.is_empty() {
+            self.append(entries.clone()).await?;
+        }
+        // A single node reads no entry again.
+        if !journal.owned_shards().is_alone() {
+            end.note(&entries);
+        }
+        Ok(())
+    }
+
+    /// The time from which on the file may lack entries of other nodes.
+    pub(super) async fn incomplete_from_ms(&self) -> u64 {
+        self.end.lock().await.since_ms
+    }
+
+    /// Notes that the file has all entries before a time.
+    pub(super) async fn mark_complete_before(&self, since_ms: u64) {
+        let mut end = self.end.lock().await;
+        end.since_ms = since_ms;
+        end.entries.retain(|entry| entry.at_ms >= since_ms);
+    }
+
+    /// Each entry once, in the order of their keys.
+    async fn read(&self) -> Result<Vec<Erasure>, Status> {
+        let path = self.path.clone();
+        let reading = tokio::task::spawn_blocking(move || {
+            let mut entries = log::read_file(&path)?;
+            entries.sort_unstable_by_key(log::key);
+            entries.dedup_by_key(|entry| log::key(entry));
+            Ok(entries)
+        });
+        let read = reading.await.unwrap_or_else(|error| Err(error.to_string()));
+        read.map_err(Status::unavailable)
+    }
+
+    async fn append(&self, entries: Vec<Erasure>) -> Result<(), Status> {
+        let path = self.path.clone();
+        let writing = tokio::task::spawn_blocking(move || log::append_to_file(&path, &entries));
+        let written = writing.await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        written.map_err(|error| {
+            let name = self.path.display();
+            Status::unavailable(format!("the erasure log {name} cannot be written: {error}"))
+        })
+    }
+}
+
+impl CopiedEnd {
+    fn note(&mut self, entries: &[Erasure]) {
+        let since_ms = self.since_ms;
+        self.entries.extend(entries.iter().filter(|entry| entry.at_ms >= since_ms));
+    }
+}
+
+/// No node will still store an entry with an earlier time.
+pub(super) fn reread_from_ms() -> u64 {
+    clock::unix_ms().saturating_sub(ERASURES_REREAD_FOR.as_millis() as u64)
+}
