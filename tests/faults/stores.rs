@@ -99,6 +99,8 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
     wait_for("the standby to fall behind", || followers() == 0);
     fill(&cluster.host(0).services, "lost").await;
     let lost_position = end_of_feed(&cluster).await;
+    let person = entity(ENTITIES - 1);
+    cluster.host(0).stead(&["entity", "erase", "Cart", &person, "--yes"]).await.ok();
     let offsets =
         "SELECT string_agg(shard_id || ' ' || end_off, ',' ORDER BY shard_id) FROM shard_feed";
     let offsets = |server: &Server| -> Vec<String> {
@@ -131,6 +133,11 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
     };
     futures_util::future::join_all((0..ENTITIES / 50).map(read)).await;
 
+    eventually("the status tells of the lost erasure", async || {
+        let status = cluster.host(0).stead(&["status"]).await.stdout;
+        if status.contains("1 erased entity is back") { Ok(()) } else { Err(status) }
+    })
+    .await;
     cluster.sql("UPDATE shard SET halted = NULL");
     cluster.all_owned(PATIENCE).await;
     // As if new events had taken the lost offsets and were purged, so that no event reveals the loss.

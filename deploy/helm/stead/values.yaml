@@ -91,7 +91,7 @@ resources:
   limits:
     memory: 4Gi
 
-# For the node's identity, its compiled modules and its copy of the erasure log, which it can recreate.
+# For the node's identity and its compiled modules, which it can recreate, and for its copy of the erasure log.
 data:
   sizeLimit: 4Gi
 

@@ -312,7 +312,7 @@ fn mark_of(at_ms: u64, other_life: Option<Seq>) -> u64 {
 }
 
 fn gone() -> Status {
-    let sentence = "these events are no longer kept; begin again with offset=-1";
+    let sentence = "these events are no longer kept; begin again with offset=-1, or with offset=now if that leads here too";
     Status::new(Code::OutOfRange, sentence).with_http(410)
 }
 

@@ -302,9 +302,10 @@ impl ClusterMember {
             "peer port",
             router::serve(self.listener, service, stop.clone()),
         );
-        let stores = admin.consumers.views().stores().clone();
-        let resuming =
-            stead_common::spawn_supervised("halts", halts::follow(self.cluster.clone(), stores));
+        let resuming = stead_common::spawn_supervised(
+            "halts",
+            halts::follow(self.cluster.clone(), admin.clone()),
+        );
         ServingMember {
             cluster: self.cluster,
             gossip: self.gossip,

@@ -39,7 +39,10 @@ mod work;
 #[cfg(test)]
 mod tests;
 
+use std::path::Path;
 use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::consumer::Consumers;
 use crate::driver::{DrivenWork, WorkKind};
@@ -61,7 +64,7 @@ pub use log_file::ErasureFile;
 #[derive(Clone)]
 pub struct Retention {
     node: Arc<RetentionNode>,
-    lost_erasures: Option<Arc<LostErasures>>,
+    lost_erasures: Arc<Mutex<Option<LostErasures>>>,
     _loops: Arc<[DrivenWork]>,
 }
 
@@ -94,12 +97,22 @@ impl Retention {
             driver.drive(survey::RetentionSurvey::new(node.clone())),
             driver.drive(log_follower::ErasureFollower(node.clone())),
         ];
-        Self { node, lost_erasures: lost_erasures.map(Arc::new), _loops: loops.into() }
+        Self { node, lost_erasures: Arc::new(Mutex::new(lost_erasures)), _loops: loops.into() }
     }
 
-    /// As the node found them at its start. The store gets them back only while no node runs.
-    pub fn lost_erasures(&self) -> Option<&LostErasures> {
-        self.lost_erasures.as_deref()
+    /// As the node found them last. The store gets them back only while no node runs.
+    pub fn lost_erasures(&self) -> Option<LostErasures> {
+        self.lost_erasures.lock().clone()
+    }
+
+    /// Compares the node's erasure log with a store that has lost writes, and warns of those that it lacks.
+    pub async fn check_erasures(&self, data_dir: &Path) -> Result<(), Status> {
+        let lost = LostErasures::find(&self.node.journal, &self.node.log_file, data_dir).await?;
+        if let Some(lost) = &lost {
+            tracing::warn!("{}; {}", lost.summary(), lost.advice());
+        }
+        *self.lost_erasures.lock() = lost;
+        Ok(())
     }
 
     /// Erases an entity of this node, with the forks that it still has. Goes on if the future is dropped.

@@ -119,7 +119,7 @@ async fn take(
     .await?;
     let rows: Vec<(i32, i64)> = sqlx::query_as(
         "UPDATE shard SET owner = $1, owner_inc = 1, epoch = epoch + 1 \
-         WHERE owner IS NULL AND halted IS NULL AND NOT has_unchecked_loss RETURNING shard_id, epoch",
+         WHERE owner IS NULL AND halted IS NULL RETURNING shard_id, epoch",
     )
     .bind(node)
     .fetch_all(&mut *transaction)

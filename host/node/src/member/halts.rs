@@ -4,16 +4,34 @@
 //! first. That waits for the operator, who may still bring the events back, and then needs the views as they are.
 
 use crate::limits::HALTS_CHECKED_EVERY;
+use stead_admin::Admin;
 use stead_cluster::Cluster;
 use stead_journal::StoreError;
 use stead_runtime::consumer::{self, GroupStores};
 
-pub async fn follow(cluster: Cluster, stores: GroupStores) {
+pub async fn follow(cluster: Cluster, admin: Admin) {
+    let stores = admin.consumers.views().stores();
+    let mut checked_halts = 0;
     let view = cluster.view();
     loop {
         tokio::time::sleep(HALTS_CHECKED_EVERY).await;
-        let has_halted_shards = view.borrow().shards.iter().any(|row| row.is_halted);
-        if has_halted_shards && let Err(error) = resume_accepted(&stores).await {
+        let halts = view.borrow().shards.iter().filter(|row| row.is_halted).count();
+        checked_halts = checked_halts.min(halts);
+        // The lost writes may include erasures, which the operator must know before accepting the loss.
+        if halts > checked_halts {
+            match admin.retention.check_erasures(&admin.facts.data_dir).await {
+                Ok(()) => checked_halts = halts,
+                Err(status) => {
+                    tracing::warn!(
+                        reason = status.message,
+                        "cannot tell whether the store has lost erasures"
+                    );
+                }
+            }
+        }
+        if halts > 0
+            && let Err(error) = resume_accepted(stores).await
+        {
             tracing::warn!(
                 %error,
                 "no halted shard can resume until the store and the query database answer; trying again"

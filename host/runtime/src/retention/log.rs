@@ -77,6 +77,20 @@ pub fn entry(at_ms: u64, salt: &str, hash: &str, life: &str) -> Option<Erasure> 
 
 /// The error is a sentence that names the file.
 pub fn read_file(path: &Path) -> Result<Vec<Erasure>, String> {
+    read_entries(path, |number| {
+        Err(format!(
+            "line {number} of {} is no entry of an erasure log; name a whole file that `stead erasures export` or a \
+             node has written",
+            path.display()
+        ))
+    })
+}
+
+/// Goes on after a damaged line, unless `on_damaged_line` returns an error for its number.
+pub(super) fn read_entries(
+    path: &Path,
+    mut on_damaged_line: impl FnMut(u64) -> Result<(), String>,
+) -> Result<Vec<Erasure>, String> {
     let name = path.display();
     let failed = |error: io::Error| format!("{name} cannot be read: {error}");
     let mut entries = Vec::new();
@@ -91,12 +105,10 @@ pub fn read_file(path: &Path) -> Result<Vec<Erasure>, String> {
         let parsed = serde_json::from_str::<ErasureLine>(line).ok();
         let parsed =
             parsed.and_then(|line| entry(line.time_ms, &line.salt, &line.hash, &line.life));
-        entries.push(parsed.ok_or_else(|| {
-            format!(
-                "line {number} of {name} is no entry of an erasure log; name a whole file that `stead erasures export` \
-                 or a node has written"
-            )
-        })?);
+        match parsed {
+            Some(entry) => entries.push(entry),
+            None => on_damaged_line(number)?,
+        }
     }
     Ok(entries)
 }

@@ -23,11 +23,14 @@ struct CopiedEnd {
     since_ms: u64,
     /// The file has these entries from that time on.
     entries: BTreeSet<Erasure>,
+    /// Copying the earlier entries has failed.
+    has_gaps: bool,
 }
 
 impl ErasureFile {
     pub fn new(path: PathBuf) -> Self {
-        let end = CopiedEnd { since_ms: reread_from_ms(), entries: BTreeSet::new() };
+        let end =
+            CopiedEnd { since_ms: reread_from_ms(), entries: BTreeSet::new(), has_gaps: false };
         Self { path, end: Mutex::new(end) }
     }
 
@@ -43,6 +46,7 @@ impl ErasureFile {
         let of_file = self.read().await?;
         let mut is_stored = vec![false; of_file.len()];
         let mut after = None;
+        end.has_gaps = true;
         loop {
             let page = journal.erasures(after.as_ref(), LIST_PAGE_MAX).await.map_err(unreadable)?;
             let mut new = Vec::new();
@@ -63,6 +67,7 @@ impl ErasureFile {
             }
             after = page.last().copied();
         }
+        end.has_gaps = written.is_err();
         if let Err(status) = written {
             tracing::warn!(error = status.message, "no erasure can be finished");
         }
@@ -70,9 +75,13 @@ impl ErasureFile {
         Ok(lost.map(|(entry, _)| entry).collect())
     }
 
-    /// Gives the whole log to a file that is not there.
-    pub(super) async fn create(&self, journal: &Journal) -> Result<(), Status> {
-        if !self.path.exists() {
+    /// Gives the whole log to a file that is not there, or has gaps.
+    pub(super) async fn fill(&self, journal: &Journal) -> Result<(), Status> {
+        let end = self.end.lock().await;
+        if end.has_gaps || !self.path.exists() {
+            // It fails early and with the right reason if the file cannot be written.
+            self.append(Vec::new()).await?;
+            drop(end);
             self.reconcile(journal).await?;
         }
         Ok(())
@@ -84,7 +93,7 @@ impl ErasureFile {
         journal: &Journal,
         mut entries: Vec<Erasure>,
     ) -> Result<(), Status> {
-        self.create(journal).await?;
+        self.fill(journal).await?;
         let mut end = self.end.lock().await;
         entries.retain(|entry| !end.entries.contains(entry));
         if !entries.is_empty() {
@@ -113,7 +122,18 @@ impl ErasureFile {
     async fn read(&self) -> Result<Vec<Erasure>, Status> {
         let path = self.path.clone();
         let reading = tokio::task::spawn_blocking(move || {
-            let mut entries = log::read_file(&path)?;
+            let mut first_damaged = None;
+            let mut entries = log::read_entries(&path, |number| {
+                first_damaged.get_or_insert(number);
+                Ok(())
+            })?;
+            if let Some(line) = first_damaged {
+                tracing::warn!(
+                    file = %path.display(),
+                    line,
+                    "the erasure log has a damaged line, and a restore cannot use it; remove that line"
+                );
+            }
             entries.sort_unstable_by_key(log::key);
             entries.dedup_by_key(|entry| log::key(entry));
             Ok(entries)

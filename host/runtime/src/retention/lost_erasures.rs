@@ -1,4 +1,4 @@
-//! Finds the erasures that a restore or a fail-over has taken from the store, before a node serves it.
+//! Finds the erasures that a restore or a fail-over has taken from the store.
 
 use std::path::{Path, PathBuf};
 
@@ -36,7 +36,10 @@ impl LostErasures {
         if lost.is_empty() {
             return Ok(None);
         }
-        tracing::info!(erasures = lost.len(), "searching the store for entities that were erased");
+        tracing::warn!(
+            count = lost.len(),
+            "erasures are missing in the store; searching it for their entities"
+        );
         let entities =
             count_exposed(journal, &ErasureIndex::of(&lost)).await.map_err(unreadable)?;
         let word = |path: &Path| text::shell_word(&path.to_string_lossy()).to_string();
@@ -63,7 +66,8 @@ impl LostErasures {
     pub fn advice(&self) -> String {
         let command = &self.command;
         format!(
-            "run `{command}` while no node runs; if the file is from another store, move it away"
+            "keep a copy of that file, stop every node, and run `{command}`; if the file is from another store, move \
+             it away instead"
         )
     }
 }
@@ -82,19 +86,24 @@ pub async fn is_new_to_store(journal: &Journal, file: &ErasureFile) -> Result<bo
 
 async fn count_exposed(journal: &Journal, lost: &ErasureIndex) -> Result<usize, StoreError> {
     let mut count = 0;
-    for address in reapply::erased_ones(journal, lost).await?.keys() {
-        if !has_only_tombstone(journal, address).await? {
+    for (address, end) in reapply::erased_ones(journal, lost).await? {
+        if has_data_before(journal, &address, end).await? {
             count += 1;
         }
     }
     Ok(count)
 }
 
-/// Then the store has lost only the entry, or somebody has erased the entity again.
-async fn has_only_tombstone(journal: &Journal, address: &Address) -> Result<bool, StoreError> {
+/// False if the store has lost only the entry, or somebody has erased the entity again.
+async fn has_data_before(
+    journal: &Journal,
+    address: &Address,
+    end: Seq,
+) -> Result<bool, StoreError> {
     let Some(oldest) = log::first_after(journal, address, Seq::ZERO).await? else {
-        return Ok(false);
+        return Ok(true);
     };
     let is_newest = log::first_after(journal, address, oldest.seq).await?.is_none();
-    Ok(is_newest && begins_with_erasure(journal, address).await?)
+    let has_only_tombstone = is_newest && begins_with_erasure(journal, address).await?;
+    Ok(oldest.seq < end && !has_only_tombstone)
 }

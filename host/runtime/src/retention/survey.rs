@@ -73,7 +73,7 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
         return Ok(());
     }
     // The file exists from the start, so that a restore can tell a log without entries from a lost one.
-    if let Err(status) = node.log_file.create(journal).await {
+    if let Err(status) = node.log_file.fill(journal).await {
         tracing::warn!(error = status.message, "no erasure can be finished");
     }
     let mut stored = RetentionRecord::read(journal).await?;

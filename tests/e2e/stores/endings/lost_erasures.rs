@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use stead_common::testing::PATIENCE;
-use stead_tests::becomes;
 use stead_tests::cli::stead;
 use stead_tests::endings::{Of, Site, on_both_stores, start};
+use stead_tests::eventually::becomes;
 use stead_tests::releases::stores::{Store, StoreKind};
 
 const PERSON: Of = Of("Notes", "person");
@@ -74,8 +74,10 @@ async fn a_node_without_its_log_warns_and_one_that_joins_it_reports_the_loss() {
     first.logs(UNCHECKED).await;
 
     let other = store.with_another_directory();
-    copy_log(&old.store, &other);
+    let lines = std::fs::read_to_string(log_of(&old.store)).expect("the log");
+    std::fs::write(log_of(&other), format!("damaged\n{lines}")).expect("a file");
     let second = other.options().start().await;
+    second.logs("has a damaged line").await;
     second.logs("1 erased entity is back").await;
     let status = second.stead(&["status"]).await;
     assert!(status.code != 0 && status.stdout.contains("erasures apply"), "{status:?}");
