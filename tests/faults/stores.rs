@@ -100,7 +100,7 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
     fill(&cluster.host(0).services, "lost").await;
     let lost_position = end_of_feed(&cluster).await;
     let person = entity(ENTITIES - 1);
-    cluster.host(0).stead(&["entity", "erase", "Cart", &person, "--yes"]).await.ok();
+    cluster.host(0).stead(&["entity", "erase", "shopping-cart", &person, "--yes"]).await.ok();
     let offsets =
         "SELECT string_agg(shard_id || ' ' || end_off, ',' ORDER BY shard_id) FROM shard_feed";
     let offsets = |server: &Server| -> Vec<String> {
