@@ -116,7 +116,8 @@ async fn register_again(
     match lease::refusal(this.identity.process, row.as_ref()) {
         RenewalRefusal::Duplicate => {
             this.fail(format!(
-                "another process has started as node {me}: is its data directory a copy of this one's? Remove `node-id` from the copy"
+                "another process has started as node {me}, or a fail-over or a restore has taken the database back to \
+                 before this one's start; if another data directory is a copy of this one, remove `node-id` from the copy"
             ));
             Ok(false)
         }

@@ -162,7 +162,7 @@ async fn secured(
         tracing::warn!(
             %address, reason,
             "refused a connection to the peer port; if a node is there, most likely its cluster key \
-             (STEAD_CLUSTER_KEY) or its certificate is of another cluster"
+             (STEAD_CLUSTER_KEY) or its certificate is of another cluster, or it gave up while this node was starting"
         );
     }
     None
