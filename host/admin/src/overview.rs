@@ -85,6 +85,7 @@ impl Admin {
         findings.extend(self.check_closes());
         findings.extend(self.check_refills());
         findings.extend(self.check_lost_erasures());
+        findings.extend(self.check_erasure_log());
         findings.extend(self.usage.failures.lock().findings());
         findings.extend(self.cluster_status().iter().flat_map(cluster::connections));
         findings

@@ -105,6 +105,11 @@ impl Retention {
         self.lost_erasures.lock().clone()
     }
 
+    /// Why the store may have lost erasures that the node cannot find.
+    pub fn doubt_about_erasures(&self) -> Option<&str> {
+        self.node.log_file.doubt()
+    }
+
     /// Compares the node's erasure log with a store that has lost writes, and warns of those that it lacks.
     pub async fn check_erasures(&self, data_dir: &Path) -> Result<(), Status> {
         let lost = LostErasures::find(&self.node.journal, &self.node.log_file, data_dir).await?;

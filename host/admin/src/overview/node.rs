@@ -10,6 +10,7 @@ use crate::{Admin, limits};
 use stead_common::telemetry::WorkLabels;
 use stead_common::{NodeId, Status, clock, text};
 use stead_runtime::driver::WorkKind;
+use stead_runtime::retention::ErasureFile;
 
 /// Each kind of work with how long it may be due, what people call it, and the command that tells more.
 const OVERDUE_WORK: [(WorkKind, Duration, &str, &str); 7] = [
@@ -152,7 +153,15 @@ impl Admin {
         } else {
             Finding::notice("lost_erasures", lost.summary())
         };
-        Some(finding.advice(lost.advice()))
+        Some(finding.detail("the node checks again at its next start").advice(lost.advice()))
+    }
+
+    pub(super) fn check_erasure_log(&self) -> Option<Finding> {
+        let reason = self.retention.doubt_about_erasures()?;
+        let summary = format!("a node {}", ErasureFile::DOUBT_SUMMARY);
+        let finding = Finding::notice("unchecked_erasures", summary)
+            .detail(&format!("{reason}; this notice stays until the node restarts"));
+        Some(finding.advice(ErasureFile::DOUBT_ADVICE))
     }
 
     /// The newest crash of each entity type.

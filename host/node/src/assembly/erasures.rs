@@ -7,10 +7,6 @@ use stead_journal::Journal;
 use stead_runtime::retention::lost_erasures::{self, LostErasures};
 use stead_runtime::retention::{ErasureFile, log};
 
-const UNCHECKED_ADVICE: &str = "if the store is from a backup, and neither `stead store restore` nor `stead erasures \
-    apply` has repeated the later erasures, those entities are back: stop every node, and run `stead erasures apply` \
-    with your newest erasure log";
-
 /// A node's erasure log, compared with the store's.
 pub struct CheckedErasures {
     pub file: ErasureFile,
@@ -29,10 +25,10 @@ impl CheckedErasures {
         let file = ErasureFile::new(std::path::absolute(path)?);
         if is_first_node && lost_erasures::is_new_to_store(journal, &file).await.unwrap_or(true) {
             let name = file.path().display();
-            warn_unchecked(&format!("the erasure log {name} is new or a copy"));
+            file.note_doubt(&format!("the erasure log {name} is new or a copy"));
         }
         let lost = LostErasures::find(journal, &file, data_dir).await.unwrap_or_else(|status| {
-            warn_unchecked(&status.message);
+            file.note_doubt(&status.message);
             None
         });
         if let Some(lost) = &lost {
@@ -44,8 +40,4 @@ impl CheckedErasures {
         }
         Ok(Self { file, lost })
     }
-}
-
-fn warn_unchecked(reason: &str) {
-    tracing::warn!(reason, "cannot tell whether the store has lost erasures; {UNCHECKED_ADVICE}");
 }

@@ -22,10 +22,7 @@ pub async fn follow(cluster: Cluster, admin: Admin) {
             match admin.retention.check_erasures(&admin.facts.data_dir).await {
                 Ok(()) => checked_halts = halts,
                 Err(status) => {
-                    tracing::warn!(
-                        reason = status.message,
-                        "cannot tell whether the store has lost erasures"
-                    );
+                    tracing::warn!(reason = status.message, "cannot look for lost erasures yet");
                 }
             }
         }

@@ -231,7 +231,8 @@ impl Erasing<'_> {
         let consumers = readers.groups(&task.address).filter(|group| !group.is_view);
         erased.beyond_reach.extend(consumers.map(|group| {
             format!(
-                "the consumer group {} may have copied events; it gets stead.Deleted, and none that it had not read",
+                "the consumer group {} may have copied events; it gets none that it had not read, and stead.Deleted if it \
+                 has a method for that",
                 group.name
             )
         }));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use tokio::sync::Mutex;
 
@@ -16,6 +17,8 @@ pub struct ErasureFile {
     path: PathBuf,
     /// Its lock also keeps two writers apart.
     end: Mutex<CopiedEnd>,
+    /// The first reason why it may lack erasures that the store lacks too.
+    doubt: OnceLock<String>,
 }
 
 /// The end of the log is read again and again, because other nodes may store their entries late.
@@ -28,19 +31,35 @@ struct CopiedEnd {
 }
 
 impl ErasureFile {
+    pub const DOUBT_SUMMARY: &str = "cannot tell whether the store has lost erasures";
+    pub const DOUBT_ADVICE: &str = "if the store is from a backup, and neither `stead store restore` nor `stead erasures \
+        apply` has repeated the later erasures, those entities are back: stop every node, and run `stead erasures apply` \
+        with your newest erasure log";
+
     pub fn new(path: PathBuf) -> Self {
         let end =
             CopiedEnd { since_ms: reread_from_ms(), entries: BTreeSet::new(), has_gaps: false };
-        Self { path, end: Mutex::new(end) }
+        Self { path, end: Mutex::new(end), doubt: OnceLock::new() }
     }
 
     pub fn path(&self) -> &Path {
         &self.path
     }
 
+    /// Tells the log and `stead status` that a comparison with the store proves nothing.
+    pub fn note_doubt(&self, reason: &str) {
+        tracing::warn!(reason, "{}; {}", Self::DOUBT_SUMMARY, Self::DOUBT_ADVICE);
+        self.doubt.get_or_init(|| reason.to_owned());
+    }
+
+    pub(super) fn doubt(&self) -> Option<&str> {
+        self.doubt.get().map(String::as_str)
+    }
+
     /// Returns the entries of the file that the store lacks, and adds those that the file lacks.
     pub(super) async fn reconcile(&self, journal: &Journal) -> Result<Vec<Erasure>, Status> {
         let mut end = self.end.lock().await;
+        let length_before = self.length();
         // This removes a line that a crash has cut off. A file that cannot be written can still be compared.
         let mut written = self.append(Vec::new()).await;
         let of_file = self.read().await?;
@@ -68,6 +87,10 @@ impl ErasureFile {
             after = page.last().copied();
         }
         end.has_gaps = written.is_err();
+        // The store has the entry of a line that a crash has cut off, so that line is whole again by now.
+        if self.length() < length_before {
+            self.note_doubt(&format!("the last line of {} was cut off", self.path.display()));
+        }
         if let Err(status) = written {
             tracing::warn!(error = status.message, "no erasure can be finished");
         }
@@ -118,6 +141,10 @@ impl ErasureFile {
         end.entries.retain(|entry| entry.at_ms >= since_ms);
     }
 
+    fn length(&self) -> u64 {
+        self.path.metadata().map_or(0, |file| file.len())
+    }
+
     /// Each entry once, in the order of their keys.
     async fn read(&self) -> Result<Vec<Erasure>, Status> {
         let path = self.path.clone();
@@ -127,19 +154,19 @@ impl ErasureFile {
                 first_damaged.get_or_insert(number);
                 Ok(())
             })?;
-            if let Some(line) = first_damaged {
-                tracing::warn!(
-                    file = %path.display(),
-                    line,
-                    "the erasure log has a damaged line, and a restore cannot use it; remove that line"
-                );
-            }
             entries.sort_unstable_by_key(log::key);
             entries.dedup_by_key(|entry| log::key(entry));
-            Ok(entries)
+            Ok((entries, first_damaged))
         });
         let read = reading.await.unwrap_or_else(|error| Err(error.to_string()));
-        read.map_err(Status::unavailable)
+        let (entries, first_damaged) = read.map_err(Status::unavailable)?;
+        if let Some(line) = first_damaged {
+            let name = self.path.display();
+            self.note_doubt(&format!(
+                "line {line} of {name} is damaged; repair it, or remove it if it is no erasure"
+            ));
+        }
+        Ok(entries)
     }
 
     async fn append(&self, entries: Vec<Erasure>) -> Result<(), Status> {

@@ -54,7 +54,12 @@ async fn a_node_does_not_start_until_the_lost_erasures_are_repeated() {
         std::fs::write(&log, lines + r#"{"time_ms":17"#).expect("a log that a crash has cut off");
 
         let Err(refused) = store.options().try_start().await else { panic!("the node starts") };
-        for words in ["lacks 1 of", "1 erased entity is back", &format!("erasures apply {log}")] {
+        for words in [
+            "was cut off",
+            "lacks 1 of",
+            "1 erased entity is back",
+            &format!("erasures apply {log}"),
+        ] {
             assert!(refused.log.contains(words), "{refused}");
         }
         stead(&["erasures", "apply", &log, "--store", &store.location()]).await.ok();
@@ -72,15 +77,17 @@ async fn a_node_without_its_log_warns_and_one_that_joins_it_reports_the_loss() {
     old.host.kill();
     let first = start(store.options()).await;
     first.logs(UNCHECKED).await;
+    let status = first.stead(&["status"]).await;
+    assert!(status.stdout.contains(UNCHECKED), "{status:?}");
 
     let other = store.with_another_directory();
     let lines = std::fs::read_to_string(log_of(&old.store)).expect("the log");
     std::fs::write(log_of(&other), format!("damaged\n{lines}")).expect("a file");
     let second = other.options().start().await;
-    second.logs("has a damaged line").await;
+    second.logs("is damaged; repair it").await;
     second.logs("1 erased entity is back").await;
     let status = second.stead(&["status"]).await;
-    assert!(status.code != 0 && status.stdout.contains("erasures apply"), "{status:?}");
+    assert!(status.code != 0 && status.stdout.contains("entity is back"), "{status:?}");
 }
 
 #[tokio::test]
