@@ -42,10 +42,7 @@ pub fn find(input: &MessageDescriptor, message: &TopicMessage, payload: &[u8]) -
     if let Some((kind, packed)) = unpack(input, payload) {
         return find(&kind, message, &packed);
     }
-    // The JSON of a well-known type does not have the names of its fields.
-    let is_well_known = input.package_name() == "google.protobuf";
-    let text = if is_well_known { None } else { decode::json(message) };
-    let Some(text) = text else {
+    let Some(text) = decode::json(message) else {
         // Protobuf has a type for bytes, so its Decimals are not in base64.
         if mentions(PLACEHOLDERS[0])
             && let Ok(row) = DynamicMessage::decode(input.clone(), payload)
@@ -119,6 +116,12 @@ fn field_named(message: &MessageDescriptor, name: &str) -> Option<FieldDescripto
 }
 
 fn in_row(message: &MessageDescriptor, schema: &Value, row: &Value, found: &mut Vec<FalseValue>) {
+    // The JSON of a well-known type, such as a Struct, does not have the names of its fields.
+    if message.package_name() == "google.protobuf"
+        && let Some(field) = message.fields().last()
+    {
+        return in_field(&field, schema, row, found);
+    }
     for (name, value) in row.as_object().into_iter().flatten() {
         if let Some(field) = field_named(message, name) {
             in_field(&field, schema_of_member(schema, name), value, found);

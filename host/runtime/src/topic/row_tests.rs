@@ -223,6 +223,19 @@ async fn decimals_in_base64_and_placeholders_are_found_in_the_fields_that_get_th
     }
 }
 
+#[test]
+fn values_in_base64_are_found_in_a_request_that_is_a_struct() {
+    let pool = prost_reflect::DescriptorPool::global();
+    let input = pool.get_message_by_name("google.protobuf.Struct").unwrap();
+    for (value, count) in
+        [("X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==", 1), ("B9A=", 1), ("a b=", 0)]
+    {
+        let data = json!({"after": {"price": value}}).to_string().into_bytes();
+        let message = TopicMessage { key: None, headers: Vec::new(), data: data.into() };
+        assert_eq!(false_values::find(&input, &message, &[]).len(), count, "{value}");
+    }
+}
+
 fn packed(kind: &str, value: &[u8]) -> Vec<u8> {
     let type_url = format!("type.googleapis.com/{kind}");
     prost_types::Any { type_url, value: value.to_vec() }.encode_to_vec()
