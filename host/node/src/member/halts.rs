@@ -11,16 +11,18 @@ use stead_runtime::consumer::{self, GroupStores};
 
 pub async fn follow(cluster: Cluster, admin: Admin) {
     let stores = admin.consumers.views().stores();
-    let mut checked_halts = 0;
+    let mut known_halts = 0;
+    let mut owes_check = false;
     let view = cluster.view();
     loop {
         tokio::time::sleep(HALTS_CHECKED_EVERY).await;
         let halts = view.borrow().shards.iter().filter(|row| row.is_halted).count();
-        checked_halts = checked_halts.min(halts);
+        owes_check |= halts > known_halts;
+        known_halts = halts;
         // The lost writes may include erasures, which the operator must know before accepting the loss.
-        if halts > checked_halts {
+        if owes_check {
             match admin.retention.check_erasures(&admin.facts.data_dir).await {
-                Ok(()) => checked_halts = halts,
+                Ok(()) => owes_check = false,
                 Err(status) => {
                     tracing::warn!(reason = status.message, "cannot look for lost erasures yet");
                 }
