@@ -77,25 +77,28 @@ pub fn entry(at_ms: u64, salt: &str, hash: &str, life: &str) -> Option<Erasure> 
 
 /// The error is a sentence that names the file.
 pub fn read_file(path: &Path) -> Result<Vec<Erasure>, String> {
-    read_entries(path, |number| {
-        Err(format!(
-            "line {number} of {} is no entry of an erasure log; name a whole file that `stead erasures export` or a \
-             node has written",
-            path.display()
-        ))
-    })
+    let name = path.display();
+    let read = read_entries(path).map_err(|error| format!("{name} cannot be read: {error}"))?;
+    match read.first_damaged_line {
+        None => Ok(read.entries),
+        Some(number) => Err(format!(
+            "line {number} of {name} is no entry of an erasure log; name a whole file that `stead erasures export` or a \
+             node has written"
+        )),
+    }
 }
 
-/// Goes on after a damaged line, unless `on_damaged_line` returns an error for its number.
-pub(super) fn read_entries(
-    path: &Path,
-    mut on_damaged_line: impl FnMut(u64) -> Result<(), String>,
-) -> Result<Vec<Erasure>, String> {
-    let name = path.display();
-    let failed = |error: io::Error| format!("{name} cannot be read: {error}");
-    let mut entries = Vec::new();
-    for (number, line) in (1..).zip(lines_of(path).map_err(failed)?.split(b'\n')) {
-        let line = line.map_err(failed)?;
+#[derive(Default)]
+pub(super) struct ReadableErasures {
+    pub entries: Vec<Erasure>,
+    pub first_damaged_line: Option<u64>,
+}
+
+/// Goes on after a damaged line.
+pub(super) fn read_entries(path: &Path) -> io::Result<ReadableErasures> {
+    let mut read = ReadableErasures::default();
+    for (number, line) in (1..).zip(lines_of(path)?.split(b'\n')) {
+        let line = line?;
         let line = String::from_utf8_lossy(&line);
         // Files that were joined may each begin with a byte order mark.
         let line = line.trim_start_matches('\u{feff}').trim();
@@ -105,12 +108,13 @@ pub(super) fn read_entries(
         let parsed = serde_json::from_str::<ErasureLine>(line).ok();
         let parsed =
             parsed.and_then(|line| entry(line.time_ms, &line.salt, &line.hash, &line.life));
-        match parsed {
-            Some(entry) => entries.push(entry),
-            None => on_damaged_line(number)?,
+        if let Some(entry) = parsed {
+            read.entries.push(entry);
+        } else {
+            read.first_damaged_line.get_or_insert(number);
         }
     }
-    Ok(entries)
+    Ok(read)
 }
 
 /// Each start of a node reads its file, so only a file that an editor has changed is decoded in memory.

@@ -149,24 +149,21 @@ impl ErasureFile {
     async fn read(&self) -> Result<Vec<Erasure>, Status> {
         let path = self.path.clone();
         let reading = tokio::task::spawn_blocking(move || {
-            let mut first_damaged = None;
-            let mut entries = log::read_entries(&path, |number| {
-                first_damaged.get_or_insert(number);
-                Ok(())
-            })?;
-            entries.sort_unstable_by_key(log::key);
-            entries.dedup_by_key(|entry| log::key(entry));
-            Ok((entries, first_damaged))
+            let mut read = log::read_entries(&path)?;
+            read.entries.sort_unstable_by_key(log::key);
+            read.entries.dedup_by_key(|entry| log::key(entry));
+            Ok(read)
         });
-        let read = reading.await.unwrap_or_else(|error| Err(error.to_string()));
-        let (entries, first_damaged) = read.map_err(Status::unavailable)?;
-        if let Some(line) = first_damaged {
-            let name = self.path.display();
+        let name = self.path.display();
+        let read = reading.await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        let read =
+            read.map_err(|error| Status::unavailable(format!("{name} cannot be read: {error}")))?;
+        if let Some(line) = read.first_damaged_line {
             self.note_doubt(&format!(
                 "line {line} of {name} is damaged; repair it, or remove it if it is no erasure"
             ));
         }
-        Ok(entries)
+        Ok(read.entries)
     }
 
     async fn append(&self, entries: Vec<Erasure>) -> Result<(), Status> {
