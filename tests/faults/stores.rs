@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use http::Method;
 use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{Cluster, Setup};
@@ -91,12 +92,7 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
     let standby = cluster.server().standby(false);
     fill(&cluster.host(0).services, "before").await;
     let kept_position = end_of_feed(&cluster).await;
-    standby.catch_up_with(cluster.server());
-    // The standby stops replicating.
-    standby.sql("postgres", "ALTER SYSTEM SET primary_conninfo = ''");
-    standby.sql("postgres", "SELECT pg_reload_conf()");
-    let followers = || cluster.number("SELECT count(*) FROM pg_stat_replication");
-    wait_for("the standby to fall behind", || followers() == 0);
+    stop_replicating(&cluster, &standby);
     fill(&cluster.host(0).services, "lost").await;
     let lost_position = end_of_feed(&cluster).await;
     let person = entity(ENTITIES - 1);
@@ -145,6 +141,65 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
     for (position, status) in [(kept_position, 200), (lost_position, 400)] {
         let feed = cluster.host(1).admin.lines(&format!("/v1/feed?from={position}"), &[]).await;
         assert_eq!(feed.status, status);
+    }
+}
+
+fn stop_replicating(cluster: &Cluster, standby: &Server) {
+    standby.catch_up_with(cluster.server());
+    standby.sql("postgres", "ALTER SYSTEM SET primary_conninfo = ''");
+    standby.sql("postgres", "SELECT pg_reload_conf()");
+    let followers = || cluster.number("SELECT count(*) FROM pg_stat_replication");
+    wait_for("the standby to fall behind", || followers() == 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
+async fn a_fail_over_is_logged_although_no_node_remembers_the_lost_writes() {
+    const WARNING: &str = "the database has failed over";
+    let mut cluster = Setup::nodes(1).server(durable()).start(GUEST).await;
+    let standby = cluster.server().standby(false);
+    cluster.host(0).logs("recorded the database's timeline").await;
+    stop_replicating(&cluster, &standby);
+    fill(&cluster.host(0).services, "lost").await;
+    assert!(!cluster.host(0).log().contains(WARNING));
+    cluster.kill(0);
+    fail_over(&cluster, &standby);
+    cluster.is_served_by(standby);
+    cluster.restart(0).await;
+    cluster.host(0).logs(WARNING).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
+async fn a_stream_whose_reader_stalls_through_a_fail_over_does_not_go_on_in_another_history() {
+    const STREAM: &str = "/v1/stream/notes";
+    let mut cluster = Setup::nodes(1).server(durable()).start("durable-streams").await;
+    let standby = cluster.server().standby(true);
+    let client = cluster.host(0).services.clone();
+    let write = async |method, text: String| {
+        let answer = client.send(method, STREAM, "text/plain", text).await;
+        if answer.status.is_success() { Ok(()) } else { Err(answer.text()) }
+    };
+    write(Method::PUT, "first".into()).await.unwrap();
+    // This is more than the buffers of a connection hold.
+    for _ in 0..200 {
+        write(Method::POST, "x".repeat(200_000)).await.unwrap();
+    }
+    let mut events = client.lines(&format!("{STREAM}?offset=-1&live=sse"), &[]).await;
+    assert_eq!(events.next().await.as_deref(), Some("event: data"));
+    eventually("the node waits for the reader", async || {
+        let reads = "SELECT count(*) FROM pg_stat_activity WHERE query ILIKE '%FROM journal%seq >=%' \
+                     AND pid <> pg_backend_pid() AND state_change > now() - interval '1 second'";
+        if cluster.number(reads) == 0 { Ok(()) } else { Err("it reads".to_owned()) }
+    })
+    .await;
+    fail_over(&cluster, &standby);
+    cluster.is_served_by(standby);
+    // As if the events were lost, and others had taken their numbers.
+    cluster.sql("UPDATE journal SET at_ms = at_ms + 1");
+    eventually("the standby serves", async || write(Method::POST, "last".into()).await).await;
+    while let Some(line) = events.next().await {
+        assert!(!line.contains("upToDate"), "the reader has got events of both histories");
     }
 }
 

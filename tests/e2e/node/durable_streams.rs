@@ -166,4 +166,5 @@ async fn a_restored_store_refuses_the_offsets_of_events_that_it_has_lost() {
     for from in [kept.as_str(), of_earlier_release] {
         assert_eq!(read(from).await.text(), "a;b;c;");
     }
+    restored.logs("an offset that cannot be checked").await;
 }

@@ -438,6 +438,40 @@ mod tests {
         assert!(matches!(feed.next().await, Err(FeedError::OtherHistory)));
     }
 
+    /// The store has lost the second event, and another has taken its offset.
+    async fn after_halt(original: &Journal) -> Journal {
+        let store = MemoryStore::default();
+        RecordKey::FeedEras.copy(original, &store).await.unwrap();
+        let standby = Journal::start(store, OwnedShards::alone(), Metrics::default());
+        append(&standby, "a", "x", 0).await;
+        end_feed_era(&standby).await.unwrap();
+        append(&standby, "a", "y", 0).await;
+        standby
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reader_that_stalls_through_a_halt_is_refused_although_it_has_got_no_lost_event() {
+        for start in [FeedStart::Now, FeedStart::Beginning] {
+            for has_later_event in [true, false] {
+                let original = journal();
+                append(&original, "a", "x", 0).await;
+                append(&original, "a", "x", 1).await;
+                let filter = FeedFilter { journal: None, id: Some("y".into()) };
+                let mut feed = Feed::open(original.clone(), filter, start.clone()).await.unwrap();
+                let patience = limits::FEED_LOOK_EVERY * 3;
+                if start == FeedStart::Beginning {
+                    assert!(tokio::time::timeout(patience, feed.next()).await.is_err());
+                }
+                feed.journal = after_halt(&original).await;
+                if has_later_event {
+                    append(&feed.journal, "a", "y", 1).await;
+                }
+                let next = tokio::time::timeout(patience, feed.next()).await;
+                assert!(matches!(next, Ok(Err(FeedError::OtherHistory))), "{start:?}: {next:?}");
+            }
+        }
+    }
+
     #[tokio::test]
     async fn a_reader_is_told_of_the_events_that_went_while_it_was_away() {
         let journal = journal();

@@ -119,3 +119,38 @@ async fn a_copied_log_or_that_of_another_store_only_warns() {
     site.logs("the store lacks 2 of the erasures").await;
     assert_eq!(site.reloaded(PERSON).await, "stranger;");
 }
+
+#[tokio::test]
+async fn the_first_node_says_that_a_log_as_old_as_the_store_proves_nothing() {
+    const OUTDATED: &str = "was last in use";
+    let (old, store) = erased_after_backup(StoreKind::Postgres).await;
+    let level_is = |log: String, level: &str| {
+        assert!(log.lines().any(|line| line.contains(OUTDATED) && line.contains(level)), "{log}");
+    };
+    level_is(old.log(), "INFO");
+    old.host.kill();
+    std::fs::write(log_of(&store), "").expect("the file of a node that has stopped earlier");
+    store.move_clock("1 hour").await;
+    let first = start(store.options()).await;
+    level_is(first.log(), "WARN");
+    let other = store.with_another_directory();
+    let second = other.options().start().await;
+    assert!(!second.log().contains(OUTDATED), "{}", second.log());
+}
+
+#[tokio::test]
+async fn a_single_node_warns_once_that_a_snapshot_would_roll_back_its_log() {
+    const SHARED: &str = "is on the store's file system";
+    on_both_stores(async |kind| {
+        let site = Site::start(kind, &[]).await;
+        assert!(!site.log().contains(SHARED), "{}", site.log());
+        site.run(PERSON, &["erase"]).await;
+        site.act(SPARED, "erase", json!({})).await.ok();
+        site.act(Of("Notes", "the-last-one"), "erase", json!({})).await.ok();
+        site.logs("the-last-one").await;
+        let wanted = usize::from(kind == StoreKind::Sqlite);
+        assert_eq!(site.log().matches(SHARED).count(), wanted, "{}", site.log());
+        site.kill_and_restart().await.logs("was last in use").await;
+    })
+    .await;
+}
