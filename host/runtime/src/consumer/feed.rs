@@ -77,8 +77,8 @@ pub struct Feed {
     /// Since it was last at the ends of the feeds, or perhaps before the position at which it began.
     has_passed_hole: bool,
     newest: Option<NewestRead>,
-    /// The position behind the last page that had events for the reader, or else the one at which it began.
-    token: FeedToken,
+    /// The era in which `positions` were read, or last checked.
+    era: Option<FeedEra>,
     has_warned_of_era: bool,
 }
 
@@ -122,39 +122,52 @@ impl Feed {
         filter: FeedFilter,
         start: FeedStart,
     ) -> Result<Self, FeedError> {
-        let news = journal.feed_notifier().watch();
-        let has_passed_hole = matches!(start, FeedStart::Position(_));
-        let positions = match &start {
-            FeedStart::Beginning => BTreeMap::new(),
-            FeedStart::Now => by_shard(journal.feed_ends().await?).into_iter().collect(),
-            FeedStart::Position(token) => {
-                if !token.is_of_this_history(&journal).await? {
-                    return Err(FeedError::OtherHistory);
-                }
-                token.positions().iter().map(|position| (position.shard, position.offset)).collect()
-            }
-        };
-        let token = match start {
-            FeedStart::Position(token) => token,
-            FeedStart::Beginning | FeedStart::Now => FeedToken::default(),
-        };
-        let newest = token.newest_in(&journal).await?;
-        let (ahead, page) = (VecDeque::new(), VecDeque::new());
-        Ok(Self {
+        let mut feed = Self {
+            news: journal.feed_notifier().watch(),
             journal,
             filter,
-            positions,
-            ahead,
-            page,
-            news,
+            positions: BTreeMap::new(),
+            ahead: VecDeque::new(),
+            page: VecDeque::new(),
             counts: Vec::new(),
             all_read: None,
             missed: 0,
-            has_passed_hole,
-            newest,
-            token,
+            has_passed_hole: false,
+            newest: None,
+            era: None,
             has_warned_of_era: false,
-        })
+        };
+        match start {
+            FeedStart::Beginning => {}
+            FeedStart::Now => feed.go_to_ends().await?,
+            FeedStart::Position(token) => feed.go_to(&token).await?,
+        }
+        Ok(feed)
+    }
+
+    async fn go_to_ends(&mut self) -> Result<(), FeedError> {
+        loop {
+            let ends = by_shard(self.journal.feed_ends().await?);
+            // An empty store gets no era, so that it can still be copied into.
+            let is_empty = ends.values().all(|end| *end == FEED_START);
+            if is_empty || !self.enter_new_era().await? {
+                self.positions = ends.into_iter().collect();
+                return Ok(());
+            }
+        }
+    }
+
+    async fn go_to(&mut self, token: &FeedToken) -> Result<(), FeedError> {
+        if !token.holds_in(&self.journal, token.era()).await? {
+            return Err(FeedError::OtherHistory);
+        }
+        for position in token.positions() {
+            self.positions.insert(position.shard, position.offset);
+        }
+        self.has_passed_hole = true;
+        self.newest = token.newest_in(&self.journal).await?;
+        self.era = token.era();
+        Ok(())
     }
 
     /// The next event; waits until there is one. Dropping the future loses nothing.
@@ -195,13 +208,12 @@ impl Feed {
             true => gaps::after_gaps(&self.journal, page.entries.iter().collect()).await?,
             false => HashMap::new(),
         };
-        let has_events = !page.entries.is_empty();
-        let era = if has_events { self.checked_era().await? } else { None };
+        // The page may be from either era, so it is read again.
+        if page.next_offset != from && self.enter_new_era().await? {
+            return Ok(());
+        }
         (self.missed, self.newest) = (self.missed + holes, newest.or(self.newest));
         self.positions.insert(shard, page.next_offset);
-        if has_events {
-            self.token = self.token_in(era);
-        }
         if page.next_offset == from {
             self.ahead.pop_front();
         }
@@ -212,14 +224,17 @@ impl Feed {
         Ok(())
     }
 
-    /// A new era must not vouch for a position that was wrong in its own.
-    async fn checked_era(&mut self) -> Result<Option<FeedEra>, FeedError> {
+    /// Returns whether the era has changed. A new era must not vouch for positions that were wrong in their own.
+    async fn enter_new_era(&mut self) -> Result<bool, FeedError> {
         let era = self.current_era().await?;
-        let has_changed = self.token.era().is_some_and(|last| Some(last) != era);
-        if has_changed && !self.token.is_of_this_history(&self.journal).await? {
+        if era == self.era {
+            return Ok(false);
+        }
+        if !self.token().holds_in(&self.journal, self.era).await? {
             return Err(FeedError::OtherHistory);
         }
-        Ok(era)
+        self.era = era;
+        Ok(true)
     }
 
     /// None if the store is too full to begin one.
@@ -274,6 +289,10 @@ impl Feed {
             }
         }
         if self.ahead.is_empty() {
+            // After a loss, new events may have brought a feed back to the same end.
+            if are_all && self.era.is_some() {
+                self.enter_new_era().await?;
+            }
             self.has_passed_hole = false;
             // An error means that the journal is closed, which the next read reports.
             let changed = self.news.changed();
@@ -283,14 +302,14 @@ impl Feed {
     }
 
     fn position(&self) -> String {
-        URL_SAFE_NO_PAD.encode(self.token.encode_to_vec())
+        URL_SAFE_NO_PAD.encode(self.token().encode_to_vec())
     }
 
-    fn token_in(&self, era: Option<FeedEra>) -> FeedToken {
+    fn token(&self) -> FeedToken {
         let of = |shard| self.positions.get(&Shard(shard)).copied().unwrap_or(FEED_START);
         let offsets = (0..self.journal.feeds()).map(of).collect();
         let mut newest = self.newest;
-        if let (Some(newest), Some(era)) = (&mut newest, era) {
+        if let (Some(newest), Some(era)) = (&mut newest, self.era) {
             newest.time_or_era = era.id();
         }
         FeedToken { offsets, newest }

@@ -50,14 +50,20 @@ impl FeedToken {
         Ok(Some(newest))
     }
 
-    pub(super) async fn is_of_this_history(&self, journal: &Journal) -> Result<bool, StoreError> {
-        if let Some(era) = self.era()
-            && !era.includes(journal, &self.offsets).await?
-        {
+    /// Whether the store still has the history in which a reader came to this position during `era`.
+    pub(super) async fn holds_in(
+        &self,
+        journal: &Journal,
+        era: Option<FeedEra>,
+    ) -> Result<bool, StoreError> {
+        // In this order, because the ends show a loss until its shard resumes, and the era shows it from then on.
+        if !resumption::has_read_this_journal(journal, &self.positions()).await? {
             return Ok(false);
         }
-        // For tokens without an era, and for a standby that has taken over while the nodes ran.
-        resumption::has_read_this_journal(journal, &self.positions()).await
+        match era {
+            Some(era) => era.includes(journal, &self.offsets).await,
+            None => Ok(true),
+        }
     }
 
     pub(super) fn positions(&self) -> Vec<TablePosition> {
