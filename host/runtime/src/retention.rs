@@ -13,6 +13,7 @@ pub mod log;
 mod log_file;
 
 mod outcome;
+pub mod outdated_log;
 mod readers;
 mod record;
 

@@ -8,7 +8,8 @@ use crate::output::{Printer, Tone, printable};
 
 /// What the host logs. The call's own line says why it failed.
 pub const FILTER: &str = "warn,stead_node::banner=info,stead_calls=debug,stead::output=debug,\
-                          stead_gateway::exchange=off,stead_runtime::retention::beyond_reach=off";
+                          stead_gateway::exchange=off,stead_runtime::retention::beyond_reach=off,\
+                          stead_runtime::retention::outdated_log=off";
 
 /// Fields of every line, and those that say nothing in the log of one project.
 const ROUTINE: [&str; 7] =

@@ -22,7 +22,8 @@ impl CheckedErasures {
         is_first_node: bool,
     ) -> anyhow::Result<Self> {
         let path = config.erasure_log.clone().unwrap_or_else(|| data_dir.join(log::FILE));
-        let file = ErasureFile::new(std::path::absolute(path)?);
+        let store_dir = config.cluster.is_none().then(|| data_dir.to_owned());
+        let file = ErasureFile::new(std::path::absolute(path)?, store_dir);
         if is_first_node && lost_erasures::is_new_to_store(journal, &file).await.unwrap_or(true) {
             let name = file.path().display();
             file.note_doubt(&format!("the erasure log {name} is new or a copy"));

@@ -1,11 +1,21 @@
-//! Lets the readers of the feed and the views notice that the journal is from a backup.
+//! Lets the operator, the readers of the feed and the views notice that the journal is from a backup.
 //!
-//! They are then ahead of the journal, but only until new events take the offsets of the lost ones. So this comes before
-//! the node's first write.
+//! Readers and views are then ahead of the journal, but only until new events take the offsets of the lost ones. So this
+//! comes before the node's first write.
 
 use crate::limits::TABLES_CHECK_MAX;
 use stead_journal::Journal;
 use stead_runtime::consumer::{self, GroupStores};
+use stead_runtime::retention::outdated_log::StoreDowntime;
+
+/// Call it before the store's clock starts.
+pub async fn log_downtime(journal: &Journal) {
+    match StoreDowntime::read(journal).await {
+        Ok(Some(downtime)) => downtime.log(),
+        Ok(None) => {}
+        Err(error) => tracing::warn!(%error, "cannot read when the store was last in use"),
+    }
+}
 
 /// A failure does not keep the node from starting, since a node with a full disk still serves reads.
 pub async fn check_feed(journal: &Journal) {

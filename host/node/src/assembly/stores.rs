@@ -44,10 +44,13 @@ impl NodeStores {
                 (journal, None, Some(bootstrap))
             }
         };
+        let is_first_node = bootstrap.as_ref().is_none_or(|bootstrap| bootstrap.is_first_node);
+        if is_first_node {
+            restores::log_downtime(&journal).await;
+        }
         let clock = store_clock::start(&journal, config.clock_patience)
             .await
             .context("the store's clock cannot be read")?;
-        let is_first_node = bootstrap.as_ref().is_none_or(|bootstrap| bootstrap.is_first_node);
         let erasures = CheckedErasures::open(config, data_dir, &journal, is_first_node).await?;
         let tables = query_database(config, data_dir, bootstrap.as_ref())?;
         restores::check_feed(&journal).await;

@@ -79,6 +79,8 @@ pub const TASKS_OF_SMALL_STEP: usize = 128;
 pub const TASKS_OF_LAST_STEP: usize = 16;
 /// One attempt of an erasure waits so long for the owners of its forks.
 pub const FORK_ERASURE_WAIT_MAX: Duration = Duration::from_secs(3);
+/// If the store was out of use for longer, the first node warns that it may be from a backup.
+pub const RESTART_TAKES_MAX: Duration = Duration::from_mins(1);
 /// The erasures of one entity type warn of each place that they do not reach once in this time.
 pub const BEYOND_REACH_WARNED_EVERY: Duration = Duration::from_mins(10);
 /// An event whose time is further in the future was stored with a wrong clock.

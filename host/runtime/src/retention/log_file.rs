@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Once, OnceLock};
 
 use tokio::sync::Mutex;
 
 use crate::entity::store_errors::unreadable;
 use crate::limits::{ERASURES_REREAD_FOR, LIST_PAGE_MAX};
-use crate::retention::log;
+use crate::retention::{log, outdated_log};
 use stead_common::{Status, clock};
 use stead_journal::{Erasure, Journal};
 
@@ -19,6 +19,9 @@ pub struct ErasureFile {
     end: Mutex<CopiedEnd>,
     /// The first reason why it may lack erasures that the store lacks too.
     doubt: OnceLock<String>,
+    /// Only a single node has its store in a directory.
+    store_dir: Option<PathBuf>,
+    place_check: Once,
 }
 
 /// The end of the log is read again and again, because other nodes may store their entries late.
@@ -36,10 +39,16 @@ impl ErasureFile {
         apply` has repeated the later erasures, those entities are back: stop every node, and run `stead erasures apply` \
         with your newest erasure log";
 
-    pub fn new(path: PathBuf) -> Self {
+    pub fn new(path: PathBuf, store_dir: Option<PathBuf>) -> Self {
         let end =
             CopiedEnd { since_ms: reread_from_ms(), entries: BTreeSet::new(), has_gaps: false };
-        Self { path, end: Mutex::new(end), doubt: OnceLock::new() }
+        Self {
+            path,
+            end: Mutex::new(end),
+            doubt: OnceLock::new(),
+            store_dir,
+            place_check: Once::new(),
+        }
     }
 
     pub fn path(&self) -> &Path {
@@ -121,6 +130,10 @@ impl ErasureFile {
         entries.retain(|entry| !end.entries.contains(entry));
         if !entries.is_empty() {
             self.append(entries.clone()).await?;
+        }
+        if let Some(dir) = &self.store_dir {
+            self.place_check
+                .call_once(|| outdated_log::warn_of_shared_file_system(&self.path, dir));
         }
         // A single node reads no entry again.
         if !journal.owned_shards().is_alone() {
