@@ -173,7 +173,8 @@ async fn a_fail_over_is_logged_although_no_node_remembers_the_lost_writes() {
 #[ignore = "long"]
 async fn a_stream_whose_reader_stalls_through_a_fail_over_does_not_go_on_in_another_history() {
     const STREAM: &str = "/v1/stream/notes";
-    let mut cluster = Setup::nodes(1).server(durable()).start("durable-streams").await;
+    let mut cluster = Setup::nodes(1).server(durable()).start(GUEST).await;
+    cluster.host(0).deploy("durable-streams").await;
     let standby = cluster.server().standby(true);
     let client = cluster.host(0).services.clone();
     let write = async |method, text: String| {

@@ -135,6 +135,11 @@ impl JournalPages {
         Self(Arc::new(Inner { journal, registry, reads, waiting, wanted: Mutex::default() }))
     }
 
+    /// Changes at a fail-over of the store.
+    pub fn timeline(&self) -> Option<String> {
+        self.0.journal.timeline()
+    }
+
     /// The mark of a page's last event, unless the store no longer has the time of that event.
     pub async fn mark(&self, wanted: WantedPage) -> Result<Option<u64>, Status> {
         let page = match self.read(wanted.clone()).await {

@@ -91,6 +91,8 @@ pub const DURABLE_STREAM_LONG_POLL_MAX: Duration = Duration::from_secs(20);
 /// After this time a reader of server-sent events connects again, and shows its token again. Many proxies end a
 /// connection that is quiet for a minute.
 pub const DURABLE_STREAM_EVENTS_FOR: Duration = Duration::from_secs(50);
+/// The log warns of offsets without a mark once in this time for each journal.
+pub const UNMARKED_OFFSETS_WARNED_EVERY: Duration = Duration::from_mins(10);
 
 // Descriptions and measurements of functions.
 /// A description has fewer services if it would be larger.

@@ -3,6 +3,7 @@
 //! A node registers last, when its ports are reserved and all else that may fail is done, because
 //! registering renews the lease. If its start fails after that, it leaves the cluster.
 
+mod fail_overs;
 mod halts;
 mod origin;
 

@@ -28,6 +28,8 @@ pub enum RecordKey<'a> {
     FeedEras,
     /// An era that has ended, by its id.
     FeedEra(u64),
+    /// PostgreSQL's timeline, as a node has seen it last.
+    Timeline,
 }
 
 impl RecordKey<'_> {
@@ -50,6 +52,7 @@ impl RecordKey<'_> {
             Self::Group(group) => format!(" group {group}"),
             Self::FeedEras => format!("{FEED_ERA_PREFIX}unended"),
             Self::FeedEra(id) => format!("{FEED_ERA_PREFIX}{id}"),
+            Self::Timeline => " timeline".into(),
         }
     }
 
@@ -64,6 +67,7 @@ impl RecordKey<'_> {
             Self::Group(_) => "stead.GroupRecord",
             Self::FeedEras => "stead.FeedEras",
             Self::FeedEra(_) => "stead.FeedEra",
+            Self::Timeline => "stead.Timeline",
         }
     }
 }

@@ -1,6 +1,8 @@
 //! One reader of a stream. It waits for events as the caller of a live method does, so it notices nothing of shards that
 //! move and of nodes that die.
 
+use std::sync::LazyLock;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
@@ -10,8 +12,8 @@ use crate::durable_stream::extent::StreamExtent;
 use crate::durable_stream::position::{ReadStart, StreamOffset};
 use crate::journal_pages::JournalPages;
 use crate::limits;
-use stead_common::clock::Instant;
-use stead_common::{Address, Code, Status};
+use stead_common::clock::{self, Instant};
+use stead_common::{Address, Code, JournalName, LogThrottle, Status};
 use stead_runtime::live_query::LiveCaller;
 
 pub struct StreamReader {
@@ -21,6 +23,8 @@ pub struct StreamReader {
     /// The offset after the last event that was read.
     pub position: u64,
     mark: Option<u64>,
+    /// The store's timeline when the reader began.
+    timeline: Option<String>,
     /// The live call begins when the reader first waits.
     changes: BoxStream<'static, Result<StreamExtent, Status>>,
 }
@@ -42,13 +46,17 @@ impl StreamReader {
             return Err(other_history());
         }
         extent.check(position)?;
+        if matches!(start, ReadStart::After(_)) && position > 0 && mark.is_none() {
+            warn_of_unmarked_offset(&address.journal);
+        }
         let answers =
             live.map_ok(|mut caller| stream::poll_fn(move |cx| caller.poll_next(cx).map(Some)));
         let changes = answers
             .try_flatten_stream()
             .map(|answer| StreamExtent::of(answer.map(|answer| answer.reply.clone())));
         let changes = changes.boxed();
-        let mut reader = Self { pages, address, extent, position, mark, changes };
+        let timeline = pages.timeline();
+        let mut reader = Self { pages, address, extent, position, mark, timeline, changes };
         if mark.is_some() || reader.is_up_to_date() {
             reader.check_mark().await?;
         }
@@ -100,7 +108,8 @@ impl StreamReader {
             let wanted = self.extent.page_after(position, &self.address);
             let (after, last) = (wanted.after, wanted.last);
             let page = self.pages.read(wanted).await?;
-            if page.has_lives && self.mark.is_some() {
+            let has_failed_over = self.pages.timeline() != self.timeline;
+            if (page.has_lives || has_failed_over) && self.mark.is_some() {
                 self.check_mark().await?;
             }
             position += page.end - after;
@@ -115,6 +124,20 @@ impl StreamReader {
                 return Ok(self.extent.format.concat(pieces));
             }
         }
+    }
+}
+
+/// Such an offset is not refused, because clients have saved those of earlier releases.
+fn warn_of_unmarked_offset(journal: &JournalName) {
+    static WARNINGS: LazyLock<LogThrottle<JournalName>> =
+        LazyLock::new(|| LogThrottle::new(1, limits::UNMARKED_OFFSETS_WARNED_EVERY));
+    if let Some(left_out) = WARNINGS.admit(journal, clock::now()) {
+        tracing::warn!(
+            %journal,
+            left_out,
+            "a reader of a durable stream has sent an offset that cannot be checked, because it is only a number; \
+             if a backup was restored or the id was used again since, the reader must begin again with offset=-1"
+        );
     }
 }
 

@@ -113,6 +113,11 @@ impl Database {
         session.wire.is_open() && !self.is_superseded(session)
     }
 
+    /// That of the newest connection.
+    pub(super) fn timeline(&self) -> Option<String> {
+        self.servers.timeline.borrow().clone()
+    }
+
     pub(super) fn is_superseded(&self, session: &PgSession) -> bool {
         *self.servers.timeline.borrow() != session.timeline
     }

@@ -129,6 +129,10 @@ impl FeedStore for PgStore {
         rows.iter().map(position).collect()
     }
 
+    fn timeline(&self) -> Option<String> {
+        self.0.database.timeline()
+    }
+
     async fn accepted_losses(&self) -> Result<Vec<Fence>, StoreError> {
         let query = sqlx::query(
             "SELECT shard_id, epoch FROM shard WHERE has_unchecked_loss AND halted IS NULL",

@@ -167,6 +167,11 @@ pub trait FeedStore {
         Ok(ends)
     }
 
+    /// Changes once the node has reached a promoted standby, or a database that was recovered to an earlier time.
+    fn timeline(&self) -> Option<String> {
+        None
+    }
+
     /// The halted shards whose loss an operator has accepted. They stay halted until [`end_halt`](Self::end_halt).
     async fn accepted_losses(&self) -> Result<Vec<Fence>, StoreError> {
         Ok(Vec::new())

@@ -1,17 +1,20 @@
-//! Resumes the halted shards whose loss an operator has accepted.
+//! Watches for lost writes, and resumes the halted shards whose loss an operator has accepted.
 //!
 //! New events will take the offsets of the lost ones, so the readers of the feed and the views must learn of the loss
 //! first. That waits for the operator, who may still bring the events back, and then needs the views as they are.
 
 use crate::limits::HALTS_CHECKED_EVERY;
+use crate::member::fail_overs::KnownTimeline;
 use stead_admin::Admin;
 use stead_cluster::Cluster;
+use stead_common::Revision;
 use stead_journal::StoreError;
 use stead_runtime::consumer::{self, GroupStores};
 
 pub async fn follow(cluster: Cluster, admin: Admin) {
     let stores = admin.consumers.views().stores();
     let mut known_halts = 0;
+    let mut timeline = KnownTimeline::default();
     let mut owes_check = false;
     let view = cluster.view();
     loop {
@@ -19,6 +22,13 @@ pub async fn follow(cluster: Cluster, admin: Admin) {
         let halts = view.borrow().shards.iter().filter(|row| row.is_halted).count();
         owes_check |= halts > known_halts;
         known_halts = halts;
+        // A store without a revision stays empty, so that it can be copied into.
+        if admin.registry.live().revision != Revision::default() {
+            match timeline.follow(&stores.journal).await {
+                Ok(has_failed_over) => owes_check |= has_failed_over,
+                Err(error) => tracing::warn!(%error, "cannot look for a fail-over yet"),
+            }
+        }
         // The lost writes may include erasures, which the operator must know before accepting the loss.
         if owes_check {
             match admin.retention.check_erasures(&admin.facts.data_dir).await {
