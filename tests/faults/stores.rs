@@ -78,8 +78,10 @@ async fn a_synchronous_standby_takes_over_and_nothing_is_lost() {
     let standby = cluster.server().standby(true);
     let load = Load::start(cluster.services(), &mut rng);
     load.progress(1_000, PATIENCE).await;
+    cluster.host(0).logs("recorded the database's timeline").await;
     fail_over(&cluster, &standby);
     cluster.is_served_by(standby);
+    cluster.host(0).logs("the database has failed over").await;
     load.progress(500, PATIENCE).await;
     cluster.all_owned(PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;

@@ -40,6 +40,13 @@ impl RecordKey<'_> {
         target.swap_view_row(VIEW_RECORDS, &key, None, &row).await.map(drop)
     }
 
+    /// Removes the record from a store on which no node runs.
+    pub async fn remove(self, store: &dyn Store) -> Result<(), StoreError> {
+        let key = self.text();
+        let Some(row) = store.view_row(VIEW_RECORDS, &key).await? else { return Ok(()) };
+        store.remove_view_row(VIEW_RECORDS, &key, &row).await.map(drop)
+    }
+
     /// The record of a view has the name of its service, which never begins with a space.
     fn text(self) -> String {
         match self {

@@ -241,6 +241,9 @@ async fn run(
     })?;
     // The copy's events have other offsets.
     let removed = stead_registry::host_record::remove_feed_eras(target).await;
+    // The timeline of another server would look like a fail-over.
+    let timeline = stead_registry::host_record::RecordKey::Timeline;
+    let removed = removed.and(timeline.remove(target).await);
     removed.map_err(|error| Failed::local(format!("{error}; the target is incomplete")))?;
     Ok(CopyCounts { groups: counts.groups + groups, view_rows: counts.view_rows + rows, ..counts })
 }

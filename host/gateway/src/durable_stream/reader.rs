@@ -127,7 +127,7 @@ impl StreamReader {
     }
 }
 
-/// Such an offset is not refused, because clients have saved those of earlier releases.
+/// Such an offset is not refused, because earlier releases gave it, and so does a write whose mark cannot be read.
 fn warn_of_unmarked_offset(journal: &JournalName) {
     static WARNINGS: LazyLock<LogThrottle<JournalName>> =
         LazyLock::new(|| LogThrottle::new(1, limits::UNMARKED_OFFSETS_WARNED_EVERY));

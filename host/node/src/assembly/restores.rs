@@ -6,14 +6,12 @@
 use crate::limits::TABLES_CHECK_MAX;
 use stead_journal::Journal;
 use stead_runtime::consumer::{self, GroupStores};
-use stead_runtime::retention::outdated_log::StoreDowntime;
+use stead_runtime::retention::outdated_log;
 
 /// Call it before the store's clock starts.
-pub async fn log_downtime(journal: &Journal) {
-    match StoreDowntime::read(journal).await {
-        Ok(Some(downtime)) => downtime.log(),
-        Ok(None) => {}
-        Err(error) => tracing::warn!(%error, "cannot read when the store was last in use"),
+pub async fn log_last_use(journal: &Journal) {
+    if let Err(error) = outdated_log::log_last_use(journal).await {
+        tracing::warn!(%error, "cannot read when the store was last in use");
     }
 }
 

@@ -46,7 +46,7 @@ impl NodeStores {
         };
         let is_first_node = bootstrap.as_ref().is_none_or(|bootstrap| bootstrap.is_first_node);
         if is_first_node {
-            restores::log_downtime(&journal).await;
+            restores::log_last_use(&journal).await;
         }
         let clock = store_clock::start(&journal, config.clock_patience)
             .await

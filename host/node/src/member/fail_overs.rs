@@ -1,40 +1,80 @@
-//! Warns of each fail-over of the database.
+//! Warns when the database has failed over to a standby.
 //!
 //! Only the writer of a lost event can halt its shard, and that node may have stopped. The promoted standby cannot know
 //! what it lacks, but its timeline differs from the one that the store has recorded.
 
 use stead_journal::{Journal, StoreError};
 use stead_registry::host_record::{HostRecord, RecordKey};
+use stead_runtime::consumer;
 
-/// The timeline that this node has last compared with the store's record.
-#[derive(Default)]
-pub struct KnownTimeline(Option<String>);
+pub struct FailOverWatch {
+    journal: Journal,
+    /// The timeline that this node has compared last.
+    known: Option<String>,
+    owes_record: bool,
+    owes_end_of_era: bool,
+}
 
-impl KnownTimeline {
-    /// Returns whether the database has failed over. Asks the store only if the node's connections have a new timeline.
-    pub async fn follow(&mut self, journal: &Journal) -> Result<bool, StoreError> {
-        let Some(timeline) = journal.timeline() else { return Ok(false) };
-        if self.0.as_ref() == Some(&timeline) {
-            return Ok(false);
+impl FailOverWatch {
+    pub fn new(journal: Journal) -> Self {
+        if journal.timeline().is_none() {
+            tracing::warn!(
+                "the database does not tell its timeline, so nodes cannot warn of a fail-over; make sure that its \
+                 standbys are synchronous"
+            );
         }
-        let mut record = HostRecord::<String>::read(journal, RecordKey::Timeline).await?;
-        let previous = self.0.as_ref().unwrap_or(&record.value);
-        let has_failed_over = !previous.is_empty() && *previous != timeline;
+        Self { journal, known: None, owes_record: false, owes_end_of_era: false }
+    }
+
+    /// Returns whether the database has failed over since the last call. Only a new timeline costs statements.
+    pub async fn check(&mut self) -> bool {
+        let compared = self.compare().await;
+        let has_failed_over = matches!(compared, Ok(true));
+        // Other parts of the node warn of a store that is away or full, and the next call tries again.
+        if let Err(error) = compared.and(self.record().await) {
+            tracing::debug!(%error, "the database's timeline is not recorded yet");
+        }
+        has_failed_over
+    }
+
+    async fn compare(&mut self) -> Result<bool, StoreError> {
+        let Some(timeline) = self.journal.timeline() else { return Ok(false) };
+        let has_failed_over = match &self.known {
+            Some(known) if *known == timeline => return Ok(false),
+            Some(_) => true,
+            None => {
+                let record = HostRecord::<String>::read(&self.journal, RecordKey::Timeline).await?;
+                // A promotion raises the timeline, which has eight hex digits. `pg_upgrade` lowers it.
+                !record.value.is_empty() && record.value < timeline
+            }
+        };
         if has_failed_over {
             tracing::warn!(
-                previous,
                 timeline,
                 "the database has failed over or was restored; unless a synchronous standby took over, it may lack \
                  acknowledged writes even if no shard is halted; keep the old primary's data, and see the runbook"
             );
         }
-        if record.value != timeline {
-            record.value.clone_from(&timeline);
-            if record.store(journal).await? {
-                tracing::info!(timeline, "recorded the database's timeline");
-            }
-        }
-        self.0 = Some(timeline);
+        self.known = Some(timeline);
+        self.owes_record = true;
+        self.owes_end_of_era |= has_failed_over;
         Ok(has_failed_over)
+    }
+
+    async fn record(&mut self) -> Result<(), StoreError> {
+        // This makes the connected readers of the feed check their positions.
+        if self.owes_end_of_era {
+            consumer::end_feed_era(&self.journal).await?;
+            self.owes_end_of_era = false;
+        }
+        if self.owes_record
+            && let Some(timeline) = &self.known
+        {
+            let note = |recorded: &mut String| recorded.clone_from(timeline);
+            HostRecord::change(&self.journal, RecordKey::Timeline, note).await?;
+            self.owes_record = false;
+            tracing::info!(timeline, "recorded the database's timeline");
+        }
+        Ok(())
     }
 }

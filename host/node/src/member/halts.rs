@@ -4,7 +4,7 @@
 //! first. That waits for the operator, who may still bring the events back, and then needs the views as they are.
 
 use crate::limits::HALTS_CHECKED_EVERY;
-use crate::member::fail_overs::KnownTimeline;
+use crate::member::fail_overs::FailOverWatch;
 use stead_admin::Admin;
 use stead_cluster::Cluster;
 use stead_common::Revision;
@@ -14,7 +14,7 @@ use stead_runtime::consumer::{self, GroupStores};
 pub async fn follow(cluster: Cluster, admin: Admin) {
     let stores = admin.consumers.views().stores();
     let mut known_halts = 0;
-    let mut timeline = KnownTimeline::default();
+    let mut fail_overs = FailOverWatch::new(stores.journal.clone());
     let mut owes_check = false;
     let view = cluster.view();
     loop {
@@ -24,10 +24,7 @@ pub async fn follow(cluster: Cluster, admin: Admin) {
         known_halts = halts;
         // A store without a revision stays empty, so that it can be copied into.
         if admin.registry.live().revision != Revision::default() {
-            match timeline.follow(&stores.journal).await {
-                Ok(has_failed_over) => owes_check |= has_failed_over,
-                Err(error) => tracing::warn!(%error, "cannot look for a fail-over yet"),
-            }
+            owes_check |= fail_overs.check().await;
         }
         // The lost writes may include erasures, which the operator must know before accepting the loss.
         if owes_check {

@@ -276,7 +276,9 @@ impl Feed {
     /// Finds the shards that have more events; if none has, waits for a while. Events of other
     /// nodes do not wake it.
     async fn find_more(&mut self) -> Result<(), FeedError> {
+        let all_read_before = self.all_read;
         let ends = self.new_ends().await?;
+        let is_full_look = self.all_read != all_read_before;
         let are_all = ends.len() == self.counts.len();
         let pause = if are_all { limits::FEED_LOOK_EVERY } else { limits::FEED_LOOK_PAUSE };
         for end in ends {
@@ -290,7 +292,7 @@ impl Feed {
         }
         if self.ahead.is_empty() {
             // After a loss, new events may have brought a feed back to the same end.
-            if are_all && self.era.is_some() {
+            if is_full_look && self.era.is_some() {
                 self.enter_new_era().await?;
             }
             self.has_passed_hole = false;

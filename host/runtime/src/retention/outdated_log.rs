@@ -11,39 +11,35 @@ use crate::limits::RESTART_TAKES_MAX;
 use stead_journal::{Journal, StoreError};
 use stead_proto::time;
 
-/// The time for which the store knows of no running node.
-pub struct StoreDowntime {
-    began_ms: u64,
-    length: Duration,
-}
+const CONSEQUENCE: &str = "entities that were erased since may be back: unless you have repeated those erasures, stop \
+    every node and run `stead erasures apply` with your newest erasure log, or erase the entities again";
 
-impl StoreDowntime {
-    /// None if nothing was ever deployed. Call it before the node stores its time.
-    pub async fn read(journal: &Journal) -> Result<Option<Self>, StoreError> {
-        let Some(revision) = journal.newest_revision().await? else { return Ok(None) };
-        let in_ms = |micros: i64| u64::try_from(micros / 1_000).unwrap_or(0);
-        let began_ms = match journal.clock_record().await? {
-            Some(record) => in_ms(record.reference_us),
-            None => revision.created_at_ms,
-        };
-        let now_ms = in_ms(journal.reference_us().await?);
-        let length = Duration::from_millis(now_ms.abs_diff(began_ms));
-        Ok(Some(Self { began_ms, length }))
+/// Call it before the node stores its time.
+pub async fn log_last_use(journal: &Journal) -> Result<(), StoreError> {
+    if journal.newest_revision().await?.is_none() {
+        return Ok(());
     }
-
-    pub fn log(&self) {
-        let began = time::timestamp(self.began_ms / 1_000 * 1_000);
-        let message = format!(
-            "the store was last in use at about {began}; if a node ran later, the store is from a backup or snapshot, \
-             and entities that were erased since may be back: unless you have repeated those erasures, stop every \
-             node and run `stead erasures apply` with your newest erasure log, or erase the entities again"
+    let Some(record) = journal.clock_record().await? else {
+        tracing::info!(
+            "the store does not say when it was last in use, as after `stead store copy`; if it is from a backup \
+             or snapshot, {CONSEQUENCE}"
         );
-        if self.length > RESTART_TAKES_MAX {
-            tracing::warn!("{message}");
-        } else {
-            tracing::info!("{message}");
-        }
+        return Ok(());
+    };
+    let now_us = journal.reference_us().await?;
+    let downtime = Duration::from_micros(now_us.abs_diff(record.reference_us));
+    let seconds = u64::try_from(record.reference_us / 1_000_000).unwrap_or(0);
+    let last_use = time::timestamp(seconds * 1_000);
+    let message = format!(
+        "the store was last in use at about {last_use}; if a node ran later, the store is from a backup or snapshot, \
+         and {CONSEQUENCE}"
+    );
+    if downtime > RESTART_TAKES_MAX {
+        tracing::warn!("{message}");
+    } else {
+        tracing::info!("{message}");
     }
+    Ok(())
 }
 
 /// After the snapshot is restored, it is too late to save the log.
