@@ -15,6 +15,7 @@ use stead_common::{Code, Status};
 use stead_journal::StoredEvent;
 use stead_registry::is_journal_name;
 use stead_runtime::action::Replies;
+use stead_runtime::action::stream::StreamOpening;
 use stead_runtime::consumer::{FedEvent, Feed, FeedError, FeedFilter, FeedStart};
 
 /// Cheap to clone.
@@ -53,9 +54,12 @@ impl EventFeed {
                 limits::FEED_READERS_MAX
             )));
         };
+        let begins_now = start == FeedStart::Now;
         let feed = Feed::open(self.admin.journal.clone(), filter, start).await;
         let mut feed = feed.map_err(from_feed)?;
-        let output = replies.open();
+        // Any other `from` leads to the same place again.
+        let feed_position = begins_now.then(|| feed.position());
+        let output = replies.open_with(StreamOpening { feed_position });
         let send = async {
             loop {
                 let event = self.described(feed.next().await.map_err(from_feed)?);
@@ -127,8 +131,8 @@ fn from_feed(error: FeedError) -> Status {
         FeedError::Store(error) => from_store(error),
         FeedError::OtherHistory => Status::new(
             Code::OutOfRange,
-            "from is a position that this store does not have, as after a restore or a copy; discard what you have \
-             read, and begin with `beginning`",
+            "from is a position that this store does not have, as after a restore, a fail-over or a copy; discard \
+             what you have read, and begin with `beginning`",
         ),
     }
 }

@@ -168,6 +168,9 @@ async fn unary(
     if let Some(writes) = &exchange.writes {
         write_tokens::write(writes, response.headers_mut());
     }
+    if let Some(position) = exchange.feed_position.take() {
+        response.headers_mut().insert("stead-feed-position", position);
+    }
     response
 }
 

@@ -56,6 +56,8 @@ pub struct Exchange<'a> {
     pub answer_metadata: answer_metadata::Slot,
     /// The write tokens of the call, once it is made.
     pub writes: Option<Arc<KnownWrites>>,
+    /// Where a reader of the feed has begun, if that was `now`.
+    pub feed_position: Option<http::HeaderValue>,
 }
 
 /// Such a call compiles and verifies, which on a busy node takes longer than the default deadline of calls.
@@ -95,6 +97,7 @@ impl<'a> Exchange<'a> {
             converting: None,
             answer_metadata: None,
             writes: None,
+            feed_position: None,
         }
     }
 

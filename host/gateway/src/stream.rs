@@ -240,10 +240,14 @@ async fn start(
         false => exchange.answer_metadata.is_some(),
     };
     match opened.await {
-        Ok(()) if may_add_headers && !format.is_http() => {
+        Ok(_) if may_add_headers && !format.is_http() => {
             answer.with_first(limits::STREAM_DEADLINE_MAX).await
         }
-        Ok(()) => Ok(answer),
+        Ok(opening) => {
+            let Some(position) = opening.feed_position else { return Ok(answer) };
+            exchange.feed_position = HeaderValue::try_from(&position).ok();
+            Ok(answer.beginning_at(&position))
+        }
         Err(_) => answer.with_first(limits::STREAM_DEADLINE_MAX).await,
     }
 }

@@ -10,6 +10,7 @@ use stead_proto::admin::v1::{FeedEvent, WatchEventsRequest};
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::eventually::eventually;
+use stead_tests::releases::stores::{Store, StoreKind};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
@@ -91,6 +92,37 @@ async fn from_now_comes_only_what_is_new() {
     for events in [&mut now, &mut unsaid] {
         assert_eq!(which(&next(events).await), ("ada", 2));
     }
+}
+
+#[tokio::test]
+async fn a_reader_from_now_continues_after_a_restart_although_it_has_had_no_event() {
+    let store = Store::empty(StoreKind::Sqlite);
+    let host = store.options().start().await;
+    host.deploy(GUEST).await;
+    host.add("ada", "tea", 2).await.ok();
+    let response = Reader::of(&host).await.client.watch_events(from_("now")).await.expect("opens");
+    let position = response.metadata().get("stead-feed-position").expect("a position");
+    let position = position.to_str().expect("text").to_owned();
+    drop(response);
+    let mut lines = host.admin.lines("/v1/feed", &[]).await;
+    host.terminate(PATIENCE).await;
+    let mut sent = Vec::new();
+    while let Some(line) = lines.next().await {
+        if !["", ":"].contains(&line.as_str()) {
+            sent.push(line);
+        }
+    }
+    let id = format!("id: {position}");
+    assert_eq!(sent, [id.as_str(), &id, "event: end", "data: {}"]);
+
+    let host = store.options().start().await;
+    host.add("ada", "rice", 1).await.ok();
+    let mut events = Reader::of(&host).await.watch(&position).await;
+    assert_eq!(which(&next(&mut events).await), ("ada", 2));
+
+    let other = Host::with_guest(GUEST).await;
+    other.add("bob", "tea", 2).await.ok();
+    other.admin.get(&format!("/v1/feed?from={position}")).await.refused(400, "out_of_range");
 }
 
 #[tokio::test]

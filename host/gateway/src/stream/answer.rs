@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use http::HeaderValue;
 use http_body::Frame;
 use prost::Message as _;
@@ -30,6 +30,8 @@ pub struct StreamedAnswer {
     source: AnswerSource,
     /// A message that was received before the answer began.
     first: Option<SentMessage>,
+    /// The `id` line with the position at which the feed has begun, until a message is sent.
+    start_id: Option<String>,
     request_id: Arc<str>,
     path: Arc<str>,
     answer_metadata: answer_metadata::Slot,
@@ -49,12 +51,21 @@ impl StreamedAnswer {
             output: endpoint.output.clone(),
             source,
             first: None,
+            start_id: None,
             request_id: exchange.request_id.clone(),
             path: endpoint.path.clone(),
             answer_metadata: exchange.answer_metadata.clone(),
             writes: exchange.writes.clone(),
             ended: false,
         }
+    }
+
+    /// Lets a client of server-sent events connect again at this position.
+    pub fn beginning_at(mut self, position: &str) -> Self {
+        if self.format == StreamFormat::Events {
+            self.start_id = Some(format!("id: {position}\n"));
+        }
+        self
     }
 
     /// Waits for the first message, for an error in its place, or for the end.
@@ -106,7 +117,11 @@ impl StreamedAnswer {
             error::grpc_trailers(status.unwrap_or(&ok), &mut trailers);
             return Some(Frame::trailers(trailers));
         }
-        let end = self.format.end_of(&self.output, status, &trailers);
+        let mut end = self.format.end_of(&self.output, status, &trailers);
+        // Some libraries take an id only from an event with data.
+        if let Some(id) = self.start_id.take() {
+            end = [id.as_bytes(), &end].concat().into();
+        }
         (!end.is_empty()).then(|| Frame::data(end))
     }
 
@@ -114,7 +129,10 @@ impl StreamedAnswer {
         // A space before the end of an action's stream would be a line without JSON.
         let may_fill = self.source.is_live() || !matches!(self.format, StreamFormat::Lines);
         let filler = self.format.filler().filter(|_| may_fill);
-        let frames = stream::poll_fn(move |cx| self.poll_frame(cx));
+        // It is no event, and begins like a filler, so that simple readers skip it.
+        let opening = self.start_id.as_ref().map(|id| Bytes::from(format!(":\n{id}\n")));
+        let opening = stream::iter(opening).map(|text| Ok(Frame::data(text)));
+        let frames = opening.chain(stream::poll_fn(move |cx| self.poll_frame(cx)));
         match filler {
             Some(filler) => keep_alive::with_filler(frames, filler),
             None => Body::new(frames),
@@ -126,7 +144,10 @@ impl StreamedAnswer {
             return Poll::Ready(None);
         }
         let frame = match ready!(self.poll_message(cx)) {
-            Ok(Some(message)) => Some(Frame::data(message)),
+            Ok(Some(message)) => {
+                self.start_id = None;
+                Some(Frame::data(message))
+            }
             Ok(None) => self.end(None),
             Err(status) => {
                 self.source.abort();

@@ -45,12 +45,19 @@ pub fn channel() -> (Output, Answers) {
 /// Where a streamed answer goes.
 pub struct Replies {
     output: Output,
-    opened: oneshot::Sender<()>,
+    opened: oneshot::Sender<StreamOpening>,
+}
+
+/// Goes into the head of the answer.
+#[derive(Debug, Default)]
+pub struct StreamOpening {
+    /// Lets a reader of the feed continue although it has had no event yet.
+    pub feed_position: Option<String>,
 }
 
 impl Replies {
     /// The receiver fails if the call ends without having been accepted.
-    pub fn new() -> (Self, oneshot::Receiver<()>, Answers) {
+    pub fn new() -> (Self, oneshot::Receiver<StreamOpening>, Answers) {
         let (output, answers) = channel();
         let (opened, opening) = oneshot::channel();
         (Self { output, opened }, opening, answers)
@@ -58,8 +65,12 @@ impl Replies {
 
     /// Accepts the call: the client gets the head of the answer. An error before that is the whole answer.
     pub fn open(self) -> Output {
+        self.open_with(StreamOpening::default())
+    }
+
+    pub fn open_with(self, opening: StreamOpening) -> Output {
         // A client that went away has dropped the call too.
-        let _ = self.opened.send(());
+        let _ = self.opened.send(opening);
         self.output
     }
 }

@@ -303,7 +303,8 @@ impl Feed {
         Ok(())
     }
 
-    fn position(&self) -> String {
+    /// The position behind the page that is being read, or where the reader begins.
+    pub fn position(&self) -> String {
         URL_SAFE_NO_PAD.encode(self.token().encode_to_vec())
     }
 
@@ -311,8 +312,8 @@ impl Feed {
         let of = |shard| self.positions.get(&Shard(shard)).copied().unwrap_or(FEED_START);
         let offsets = (0..self.journal.feeds()).map(of).collect();
         let mut newest = self.newest;
-        if let (Some(newest), Some(era)) = (&mut newest, self.era) {
-            newest.time_or_era = era.id();
+        if let Some(era) = self.era {
+            newest.get_or_insert_default().time_or_era = era.id();
         }
         FeedToken { offsets, newest }
     }

@@ -20,6 +20,7 @@ pub struct FeedToken {
 pub(super) struct NewestRead {
     #[prost(uint32, tag = "1")]
     pub(super) shard: u32,
+    /// 0 if the reader has passed no event yet.
     #[prost(uint64, tag = "2")]
     pub(super) offset: u64,
     #[prost(fixed64, tag = "3")]
@@ -40,7 +41,8 @@ impl FeedToken {
         &self,
         journal: &Journal,
     ) -> Result<Option<NewestRead>, StoreError> {
-        let Some(mut newest) = self.newest.filter(|newest| newest.shard < journal.feeds()) else {
+        let names_event = |newest: &NewestRead| newest.offset > 0 && newest.shard < journal.feeds();
+        let Some(mut newest) = self.newest.filter(names_event) else {
             return Ok(None);
         };
         let page =
