@@ -169,6 +169,11 @@ async fn a_fail_over_is_logged_although_no_node_remembers_the_lost_writes() {
     cluster.is_served_by(standby);
     cluster.restart(0).await;
     cluster.host(0).logs(WARNING).await;
+    eventually("the status tells of it", async || {
+        let status = cluster.host(0).stead(&["status"]).await.stdout;
+        if status.contains(WARNING) { Ok(()) } else { Err(status) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -63,6 +63,8 @@ pub const OVERVIEW_COUNTED_MAX: usize = 1_000;
 /// Failed workflows are told if they began within this time. Their rows are read, so fewer are counted.
 pub const FAILED_WORKFLOWS_TOLD_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 pub const FAILED_WORKFLOWS_COUNTED_MAX: usize = 100;
+/// A fail-over of the database is told for so long.
+pub const FAIL_OVER_TOLD_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 /// Crashes, and failures of commits, timers and purges, are told for so long.
 pub const FAILURES_TOLD_FOR: Duration = Duration::from_secs(5 * 60);
 /// After so many failed attempts of one event, its consumer counts as blocked. Fewer failures often pass by themselves.

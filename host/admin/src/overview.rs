@@ -35,6 +35,7 @@ impl Admin {
             ("workflows", self.check_workflows().boxed()),
             ("consumers and views", self.check_groups().boxed()),
             ("subscriptions", self.check_subscriptions().boxed()),
+            ("fail-overs", self.check_fail_over().boxed()),
             ("waiting work", self.check_waiting_work().boxed()),
         ];
         let stored = stored.map(|(part, check)| checked(part, OVERVIEW_CHECK_MAX, check));

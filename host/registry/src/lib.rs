@@ -53,6 +53,7 @@ pub mod history;
 pub mod host_record;
 pub mod kind;
 pub mod output;
+pub mod timeline_record;
 pub mod verification;
 
 #[cfg(any(test, feature = "testing"))]

@@ -1,18 +1,38 @@
 //! Findings about the members and the shards of a cluster.
 
+use std::time::Duration;
+
 use stead_proto::admin::v1::finding::Severity;
+use stead_proto::time;
 
 use crate::Admin;
-use crate::limits::MISSING_NODE_PROBLEM_FOR;
+use crate::errors::from_store;
+use crate::limits::{FAIL_OVER_TOLD_FOR, MISSING_NODE_PROBLEM_FOR};
 use crate::overview::finding::{Finding, FoundCount};
 use stead_cluster::ownership::NodeState;
 use stead_cluster::{ClusterStatus, MemberStatus};
-use stead_common::{NodeId, Status};
+use stead_common::{NodeId, Status, clock};
+use stead_registry::timeline_record::TimelineRecord;
 
 impl Admin {
     /// None on a node that runs alone.
     pub(super) fn cluster_status(&self) -> Option<ClusterStatus> {
         self.membership.as_ref().map(|membership| membership.cluster.status())
+    }
+
+    /// Only a notice, because a synchronous standby loses nothing.
+    pub(super) async fn check_fail_over(&self) -> Result<Vec<Finding>, Status> {
+        let record = TimelineRecord::read(&self.journal).await.map_err(from_store)?;
+        let Some(at_ms) = record.failed_over_ms else { return Ok(Vec::new()) };
+        let age = Duration::from_millis(clock::unix_ms().saturating_sub(at_ms));
+        if age > FAIL_OVER_TOLD_FOR {
+            return Ok(Vec::new());
+        }
+        let noticed = time::timestamp(at_ms);
+        let finding = Finding::notice("fail_over", "the database has failed over or was restored")
+            .detail(&format!("a node noticed that at {noticed}; this notice expires by itself"))
+            .advice("unless a synchronous standby took over, look for lost writes as the runbook describes");
+        Ok(vec![finding])
     }
 }
 
@@ -25,7 +45,7 @@ pub fn members_and_shards(status: &ClusterStatus) -> Vec<Finding> {
             Finding::problem("halted_shards", count.of("shard is halted", "shards are halted"))
                 .count(count)
                 .detail("the database lacks acknowledged events, as after the promotion of an asynchronous standby")
-                .advice("make the old primary the primary again, or accept the loss as the runbook describes");
+                .advice("accept the loss, or return to the old primary and lose all writes since the promotion; the runbook has the steps");
         findings.push(finding);
     }
     if status.shards_free > 0 {

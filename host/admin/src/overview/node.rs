@@ -230,7 +230,7 @@ fn of_clock(node: &api::Node) -> Vec<Finding> {
                 .detail(&format!(
                     "the store's time has moved by {jump:+.0} s in a jump or an outage"
                 ))
-                .advice("if the time is wrong, correct it before --clock-patience is over");
+                .advice("if the time is wrong, correct it before --clock-patience is over; if you have restored a backup or snapshot, repeat the later erasures");
         findings.push(finding.command("stead doctor"));
     }
     findings

@@ -3,8 +3,10 @@
 //! Only the writer of a lost event can halt its shard, and that node may have stopped. The promoted standby cannot know
 //! what it lacks, but its timeline differs from the one that the store has recorded.
 
+use stead_common::clock;
 use stead_journal::{Journal, StoreError};
 use stead_registry::host_record::{HostRecord, RecordKey};
+use stead_registry::timeline_record::TimelineRecord;
 use stead_runtime::consumer;
 
 pub struct FailOverWatch {
@@ -12,7 +14,8 @@ pub struct FailOverWatch {
     /// The timeline that this node has compared last.
     known: Option<String>,
     owes_record: bool,
-    owes_end_of_era: bool,
+    /// The time of a fail-over that is not recorded yet.
+    failed_over_ms: Option<u64>,
 }
 
 impl FailOverWatch {
@@ -23,7 +26,7 @@ impl FailOverWatch {
                  standbys are synchronous"
             );
         }
-        Self { journal, known: None, owes_record: false, owes_end_of_era: false }
+        Self { journal, known: None, owes_record: false, failed_over_ms: None }
     }
 
     /// Returns whether the database has failed over since the last call. Only a new timeline costs statements.
@@ -43,12 +46,13 @@ impl FailOverWatch {
             Some(known) if *known == timeline => return Ok(false),
             Some(_) => true,
             None => {
-                let record = HostRecord::<String>::read(&self.journal, RecordKey::Timeline).await?;
-                // A promotion raises the timeline, which has eight hex digits. `pg_upgrade` lowers it.
-                !record.value.is_empty() && record.value < timeline
+                let recorded = TimelineRecord::read(&self.journal).await?.timeline;
+                // A promotion raises the timeline, and `pg_upgrade` lowers it.
+                !recorded.is_empty() && recorded < timeline
             }
         };
         if has_failed_over {
+            self.failed_over_ms = Some(clock::unix_ms());
             tracing::warn!(
                 timeline,
                 "the database has failed over or was restored; unless a synchronous standby took over, it may lack \
@@ -57,24 +61,26 @@ impl FailOverWatch {
         }
         self.known = Some(timeline);
         self.owes_record = true;
-        self.owes_end_of_era |= has_failed_over;
         Ok(has_failed_over)
     }
 
     async fn record(&mut self) -> Result<(), StoreError> {
+        let Some(timeline) = &self.known else { return Ok(()) };
+        if !self.owes_record {
+            return Ok(());
+        }
         // This makes the connected readers of the feed check their positions.
-        if self.owes_end_of_era {
+        if self.failed_over_ms.is_some() {
             consumer::end_feed_era(&self.journal).await?;
-            self.owes_end_of_era = false;
         }
-        if self.owes_record
-            && let Some(timeline) = &self.known
-        {
-            let note = |recorded: &mut String| recorded.clone_from(timeline);
-            HostRecord::change(&self.journal, RecordKey::Timeline, note).await?;
-            self.owes_record = false;
-            tracing::info!(timeline, "recorded the database's timeline");
-        }
+        let note = |record: &mut TimelineRecord| {
+            record.timeline.clone_from(timeline);
+            record.failed_over_ms = self.failed_over_ms.or(record.failed_over_ms);
+        };
+        HostRecord::change(&self.journal, RecordKey::Timeline, note).await?;
+        tracing::info!(timeline, "recorded the database's timeline");
+        self.owes_record = false;
+        self.failed_over_ms = None;
         Ok(())
     }
 }
