@@ -31,7 +31,7 @@ pub async fn log_last_use(journal: &Journal) -> Result<(), StoreError> {
     let seconds = u64::try_from(record.reference_us / 1_000_000).unwrap_or(0);
     let last_use = time::timestamp(seconds * 1_000);
     let message = format!(
-        "the store was last in use at about {last_use}; if a node ran later, the store lacks its writes, as after \
+        "the store was last in use at about {last_use}; if a node ran later, its writes are lost, as after \
          a restore, and {CONSEQUENCE}"
     );
     if downtime > RESTART_TAKES_MAX {
