@@ -59,6 +59,14 @@ impl EventFeed {
         let mut feed = feed.map_err(from_feed)?;
         // Any other `from` leads to the same place again.
         let feed_position = begins_now.then(|| feed.position());
+        if begins_now {
+            // An `EventSource` does this by itself if its connection breaks before the first event.
+            tracing::warn!(
+                journal = request.journal,
+                "a reader of the feed begins now; if it was connected before, it misses the events in between; \
+                 to continue, a reader passes its last id, or the header stead-feed-position, as `from`"
+            );
+        }
         let output = replies.open_with(StreamOpening { feed_position });
         let send = async {
             loop {

@@ -104,6 +104,7 @@ async fn a_reader_from_now_continues_after_a_restart_although_it_has_had_no_even
     let position = response.metadata().get("stead-feed-position").expect("a position");
     let position = position.to_str().expect("text").to_owned();
     drop(response);
+    host.logs("a reader of the feed begins now").await;
     let mut lines = host.admin.lines("/v1/feed", &[]).await;
     host.terminate(PATIENCE).await;
     let mut sent = Vec::new();
@@ -113,7 +114,7 @@ async fn a_reader_from_now_continues_after_a_restart_although_it_has_had_no_even
         }
     }
     let id = format!("id: {position}");
-    assert_eq!(sent, [id.as_str(), &id, "event: end", "data: {}"]);
+    assert_eq!(sent, [id.as_str(), "event: end", "data: {}"]);
 
     let host = store.options().start().await;
     host.add("ada", "rice", 1).await.ok();

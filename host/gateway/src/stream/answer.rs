@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream};
+use futures_util::stream;
 use http::HeaderValue;
 use http_body::Frame;
 use prost::Message as _;
@@ -118,7 +118,7 @@ impl StreamedAnswer {
             return Some(Frame::trailers(trailers));
         }
         let mut end = self.format.end_of(&self.output, status, &trailers);
-        // Some libraries take an id only from an event with data.
+        // Not at the opening, because some libraries turn a lone id into an empty message, on which their readers fail.
         if let Some(id) = self.start_id.take() {
             end = [id.as_bytes(), &end].concat().into();
         }
@@ -129,10 +129,7 @@ impl StreamedAnswer {
         // A space before the end of an action's stream would be a line without JSON.
         let may_fill = self.source.is_live() || !matches!(self.format, StreamFormat::Lines);
         let filler = self.format.filler().filter(|_| may_fill);
-        // It is no event, and begins like a filler, so that simple readers skip it.
-        let opening = self.start_id.as_ref().map(|id| Bytes::from(format!(":\n{id}\n")));
-        let opening = stream::iter(opening).map(|text| Ok(Frame::data(text)));
-        let frames = opening.chain(stream::poll_fn(move |cx| self.poll_frame(cx)));
+        let frames = stream::poll_fn(move |cx| self.poll_frame(cx));
         match filler {
             Some(filler) => keep_alive::with_filler(frames, filler),
             None => Body::new(frames),
