@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1.7
-# docker build -f deploy/Dockerfile -t stead:0.3.0 .
+# docker build -f deploy/Dockerfile -t stead:0.4.0 .
 
 FROM rust:1.95.0-bookworm AS build
 # Without this, rustup would install the linters that rust-toolchain.toml asks for.

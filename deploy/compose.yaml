@@ -9,7 +9,7 @@
 name: stead
 
 x-node: &node
-  image: stead:0.3.0
+  image: stead:0.4.0
   build:
     context: ..
     dockerfile: deploy/Dockerfile

@@ -1,4 +1,4 @@
-image: {repository: registry.example/stead, tag: "0.3.0"}
+image: {repository: registry.example/stead, tag: "0.4.0"}
 imagePullSecrets: [{name: registry}]
 tls: {services: shop-tls, admin: stead-admin-tls, peers: stead-peers-tls, store: postgres-ca}
 zone: rack-1

@@ -2,4 +2,4 @@
 package abi
 
 // SDK is the name and version that a module reports.
-const SDK = "stead-sdk-go/0.3.0"
+const SDK = "stead-sdk-go/0.4.0"

@@ -63,6 +63,6 @@ __all__ = [
     "encode",
 ]
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 _clients.install()
