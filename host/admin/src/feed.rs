@@ -16,7 +16,7 @@ use stead_journal::StoredEvent;
 use stead_registry::is_journal_name;
 use stead_runtime::action::Replies;
 use stead_runtime::action::stream::StreamOpening;
-use stead_runtime::consumer::{FedEvent, Feed, FeedError, FeedFilter, FeedStart};
+use stead_runtime::feed::{FedEvent, Feed, FeedError, FeedFilter, FeedStart};
 
 /// Cheap to clone.
 #[derive(Clone)]

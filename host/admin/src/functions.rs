@@ -11,7 +11,7 @@ use stead_common::{Address, Seq, Shard, Status, clock};
 use stead_journal::{EffectId, Laggard, OutboxRow, TimerRow};
 use stead_registry::Start;
 use stead_registry::{SUBSCRIPTION, SUBSCRIPTIONS_JOURNAL};
-use stead_runtime::consumer::GroupStatus;
+use stead_runtime::groups::GroupStatus;
 use stead_runtime::request::CallError;
 use stead_runtime::topic::{self, MoveTarget, SubscriptionStatus};
 

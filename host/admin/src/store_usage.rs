@@ -7,7 +7,7 @@ use crate::Admin;
 use crate::errors::from_store;
 use crate::limits;
 use stead_common::Status;
-use stead_runtime::consumer::all_groups;
+use stead_runtime::groups::all_groups;
 
 /// Each takes one of the few connections for lists, perhaps for minutes.
 static READING: Semaphore = Semaphore::const_new(1);

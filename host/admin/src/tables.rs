@@ -6,7 +6,7 @@ use stead_proto::admin::v1::run_query_request::Format;
 use crate::{Admin, page};
 use stead_common::Status;
 use stead_query::AdHocQuery;
-use stead_runtime::consumer::AdHocAnswer;
+use stead_runtime::view::AdHocAnswer;
 
 impl Admin {
     pub(crate) async fn list_tables(&self) -> Result<api::ListTablesResponse, Status> {

@@ -33,12 +33,12 @@ use stead_common::{CallChain, Status};
 use stead_registry::{DocumentMethod, Kind, Live, Method, Registry, Service};
 use stead_runtime::action::Actions;
 use stead_runtime::action::Replies;
-use stead_runtime::consumer::Views;
 use stead_runtime::document::DocumentSession;
 use stead_runtime::entity::RememberedAnswer;
 use stead_runtime::live_query::{LiveCaller, LiveQueries};
 use stead_runtime::request::{AnswerId, Consistency, Request, SentBy};
 use stead_runtime::router::Router;
+use stead_runtime::view::Views;
 
 pub struct Services {
     registry: Registry,

@@ -35,12 +35,12 @@ use stead_common::telemetry::Metrics;
 use stead_journal::sqlite::SqliteStore;
 use stead_otlp::OtlpExport;
 use stead_outgoing::Outgoing;
-use stead_runtime::consumer::Views;
 use stead_runtime::driver::{DrivenWork, StopStage};
 use stead_runtime::live_query::LiveQueries;
 use stead_runtime::router::Router;
 use stead_runtime::test_clock::StartedNode;
 use stead_runtime::topic::TopicPublisher;
+use stead_runtime::view::Views;
 
 pub struct RunningNode {
     pub admin: Admin,

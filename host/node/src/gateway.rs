@@ -7,9 +7,9 @@ use tokio::net::TcpListener;
 use crate::serving_port::ServingPort;
 use stead_admin::Admin;
 use stead_common::config::Config;
-use stead_runtime::consumer::Views;
 use stead_runtime::live_query::LiveQueries;
 use stead_runtime::router::Router;
+use stead_runtime::view::Views;
 
 /// Reads what the gateway needs, like certificates and keys. The node calls it before it opens its journal.
 pub type OpenGateway = fn(&Config) -> BoxFuture<'_, anyhow::Result<Box<dyn Gateway>>>;

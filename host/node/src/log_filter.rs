@@ -25,6 +25,9 @@ const TARGETS: [(&str, &str); 18] = [
 /// Modules of the runtime that earlier releases have inside `entity`.
 const FROM_ENTITY: [&str; 4] = ["atomic", "outbox", "schedules", "timers"];
 
+/// Modules of the runtime whose files earlier releases have inside `consumer`.
+const FROM_CONSUMER: [&str; 4] = ["feed", "groups", "reader", "view"];
+
 /// Modules whose conversions of old data have moved to a file of `stead_runtime::upgrade`.
 const TO_UPGRADE: [(&str, &str); 7] = [
     ("stead::consumer", "from_ca77ce74"),
@@ -74,6 +77,12 @@ fn moved_targets() -> Vec<(String, String)> {
             targets.push((format!("{entity}::{module}"), present));
         }
     }
+    for consumer in ["stead::consumer", "stead_runtime::consumer"] {
+        for module in FROM_CONSUMER {
+            targets.push((consumer.to_owned(), format!("stead_runtime::{module}")));
+        }
+        targets.push((format!("{consumer}::feed"), "stead_runtime::feed".to_owned()));
+    }
     for (earlier, file) in TO_UPGRADE {
         targets.push((earlier.to_owned(), format!("stead_runtime::upgrade::{file}")));
     }
@@ -120,6 +129,8 @@ mod tests {
             ("stead::entity::due_timer=off", "stead_runtime::timers::due_timer", "off"),
             ("stead_runtime::entity::turn=off", "stead_runtime::timers::due_timer", "off"),
             ("stead::consumer=off", "stead_runtime::upgrade::from_ca77ce74", "off"),
+            ("stead::consumer=off", "stead_runtime::reader", "off"),
+            ("stead_runtime::consumer::rebuild=debug", "stead_runtime::view::rebuild", "debug"),
             ("stead_runtime::workflow_list=off", "stead_runtime::upgrade::from_69c1b509", "off"),
             ("stead_runtime::entity=debug", "stead_runtime::outbox", "debug"),
             ("stead_runtime::entity::outbox::load=off", "stead_runtime::outbox::load", "off"),

@@ -1,5 +1,5 @@
 //! The definition of a view, as far as its descriptors and settings say it. What its code does is compared by running
-//! it (`consumer/comparison.rs`).
+//! it (`view/comparison.rs`).
 
 use std::collections::{BTreeMap, HashSet};
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::action::Actions;
-use crate::consumer::Views;
 use crate::entity::{Entities, NodeLinks};
 use crate::replicated::{ReplicaNetwork, Replicated};
 use crate::request::Caller;
 use crate::router::{Callers, Peers, Router};
 use crate::topic::{TopicPublisher, Topics};
+use crate::view::Views;
 use stead_cluster::routes::RouteTable;
 
 /// The parts of a node that call each other. Other crates get them only from [`Functions::start`], so none is ever

@@ -36,7 +36,15 @@ pub mod replicated;
 pub mod topic;
 pub mod workflow_list;
 
+pub mod reader;
+
 pub mod consumer;
+
+pub mod view;
+
+pub mod groups;
+
+pub mod feed;
 
 pub mod upgrade;
 

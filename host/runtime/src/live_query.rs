@@ -33,7 +33,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::consumer::Views;
 use crate::limits;
 use crate::live_query::answer::AnswerRoom;
 use crate::live_query::connection::HeldConnections;
@@ -42,6 +41,7 @@ use crate::live_query::publisher::Publisher;
 use crate::live_query::query::LiveQuery;
 use crate::request::{AnswerId, Consistency, LiveRead, Request};
 use crate::router::Router;
+use crate::view::Views;
 use stead_common::telemetry::Metrics;
 use stead_common::{CLAIM, FairBudget, Status, clock};
 use stead_registry::{Access, Kind, Method, Registry, Service};

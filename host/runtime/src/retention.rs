@@ -45,9 +45,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::consumer::Consumers;
 use crate::driver::{DrivenWork, WorkKind};
 use crate::entity::Entities;
+use crate::groups::Consumers;
 use crate::replicated::Replicated;
 use crate::request::CallError;
 use crate::retention::beyond_reach::ReachWarnings;

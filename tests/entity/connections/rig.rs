@@ -14,13 +14,13 @@ use stead_common::testing::PATIENCE;
 use stead_common::{Epoch, NodeId, Shard, Status};
 use stead_journal::OwnedShards;
 use stead_journal::memory::MemoryStore;
-use stead_runtime::consumer::Views;
 use stead_runtime::functions::{ClusterLinks, Functions, FunctionsSetup};
 use stead_runtime::live_query::{ConnectionReceiver, ConnectionSender, LiveAnswer, LiveQueries};
 use stead_runtime::request::Request;
 use stead_runtime::router::tls::PeerIdentity;
 use stead_runtime::router::{PeerReplicas, PeerService, Peers, serve};
 use stead_runtime::topic::TopicPublisher;
+use stead_runtime::view::Views;
 use stead_tables::QueryDatabase;
 use tokio::net::TcpListener;
 

@@ -6,7 +6,7 @@ use crate::limits::BLOCKED_CONSUMER_ATTEMPTS_MIN;
 use crate::overview::finding::{Finding, FoundCount};
 use crate::overview::waiting;
 use stead_common::{Seq, Status, text};
-use stead_runtime::consumer::GroupStatus;
+use stead_runtime::groups::GroupStatus;
 
 const LIST: &str = "stead consumers list";
 const PAGE: &str = "consumers";

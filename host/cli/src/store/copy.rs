@@ -20,7 +20,7 @@ use stead_common::{Epoch, Shard};
 use stead_journal::copy::{self, CopyCounts, CopyError, CopyPhase};
 use stead_journal::sqlite::{SqliteOptions, SqliteStore};
 use stead_journal::{Fence, Journal, OwnedShards, Store, StoreError};
-use stead_runtime::consumer::TableTransfer;
+use stead_runtime::view::TableTransfer;
 use stead_tables::QueryDatabase;
 
 const NOT_EMPTY: &str =

@@ -19,7 +19,7 @@ use stead_common::telemetry::Metrics;
 use stead_journal::postgres::{Claim, ClusterHome};
 use stead_journal::sqlite::{SqliteStore, StoreToRead};
 use stead_journal::{Erasure, Journal, OwnedShards};
-use stead_runtime::consumer::GroupStores;
+use stead_runtime::reader::GroupStores;
 use stead_runtime::retention::{log, reapply};
 use stead_tables::QueryDatabase;
 

@@ -9,7 +9,7 @@ use stead_journal::{Journal, LIMIT_RECORDS, Store, StoreError};
 use stead_registry::host_record::{HostRecord, RecordKey};
 use stead_registry::removed_targets::RemovedTargets;
 use stead_registry::{Break, Rule};
-use stead_runtime::consumer::all_groups;
+use stead_runtime::groups::all_groups;
 
 /// Returns warnings about what the copy gives up.
 pub async fn check(

@@ -5,7 +5,8 @@
 
 use crate::limits::TABLES_CHECK_MAX;
 use stead_journal::Journal;
-use stead_runtime::consumer::{self, GroupStores};
+use stead_runtime::feed;
+use stead_runtime::reader::{self, GroupStores};
 use stead_runtime::retention::outdated_log;
 
 /// Call it before the store's clock starts.
@@ -17,7 +18,7 @@ pub async fn log_last_use(journal: &Journal) {
 
 /// A failure does not keep the node from starting, since a node with a full disk still serves reads.
 pub async fn check_feed(journal: &Journal) {
-    if let Err(error) = consumer::end_feed_era(journal).await {
+    if let Err(error) = feed::end_feed_era(journal).await {
         tracing::warn!(
             %error,
             "cannot record the end of the feed; if you have just restored a backup, make each reader of the feed \
@@ -28,7 +29,7 @@ pub async fn check_feed(journal: &Journal) {
 
 /// A failure does not keep the node from starting, since entities need no query database.
 pub async fn check_tables(stores: &GroupStores) {
-    let check = tokio::time::timeout(TABLES_CHECK_MAX, consumer::mark_tables_ahead(stores));
+    let check = tokio::time::timeout(TABLES_CHECK_MAX, reader::mark_tables_ahead(stores));
     let error = match check.await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),

@@ -14,7 +14,7 @@ use stead_common::spawn_supervised;
 use stead_common::telemetry::Metrics;
 use stead_journal::sqlite::{SqliteStore, id_file, pause_file};
 use stead_journal::{Journal, OwnedShards, WorkPause};
-use stead_runtime::consumer::GroupStores;
+use stead_runtime::reader::GroupStores;
 use stead_runtime::store_clock;
 use stead_tables::QueryDatabase;
 

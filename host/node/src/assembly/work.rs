@@ -12,15 +12,17 @@ use stead_common::config::Config;
 use stead_common::spawn_essential;
 use stead_registry::Registry;
 use stead_registry::verification::Verifier;
-use stead_runtime::consumer::{Consumers, EventOutlets, Views};
+use stead_runtime::consumer::EventOutlets;
 use stead_runtime::driver::DrivenWork;
 use stead_runtime::functions::{Functions, FunctionsSetup};
+use stead_runtime::groups::Consumers;
 use stead_runtime::receipt_sweep::ReceiptSweep;
 use stead_runtime::retention::Retention;
 use stead_runtime::rollout;
 use stead_runtime::router::Router;
 use stead_runtime::topic::TopicPublisher;
 use stead_runtime::upgrade::WorkflowListing;
+use stead_runtime::view::Views;
 use stead_runtime::workflow_list::WorkflowList;
 
 /// A node that does all its work, but serves no port yet.

@@ -7,7 +7,7 @@ use stead_common::clock;
 use stead_journal::{Journal, StoreError};
 use stead_registry::host_record::{HostRecord, RecordKey};
 use stead_registry::timeline_record::TimelineRecord;
-use stead_runtime::consumer;
+use stead_runtime::feed;
 
 pub struct FailOverWatch {
     journal: Journal,
@@ -71,7 +71,7 @@ impl FailOverWatch {
         }
         // This makes the connected readers of the feed check their positions.
         if self.failed_over_ms.is_some() {
-            consumer::end_feed_era(&self.journal).await?;
+            feed::end_feed_era(&self.journal).await?;
         }
         let note = |record: &mut TimelineRecord| {
             record.timeline.clone_from(timeline);

@@ -9,7 +9,8 @@ use stead_admin::Admin;
 use stead_cluster::Cluster;
 use stead_common::Revision;
 use stead_journal::StoreError;
-use stead_runtime::consumer::{self, GroupStores};
+use stead_runtime::feed;
+use stead_runtime::reader::{self, GroupStores};
 
 pub async fn follow(cluster: Cluster, admin: Admin) {
     let stores = admin.consumers.views().stores();
@@ -52,8 +53,8 @@ async fn resume_accepted(stores: &GroupStores) -> Result<(), StoreError> {
     if accepted.is_empty() {
         return Ok(());
     }
-    consumer::end_feed_era(&stores.journal).await?;
-    consumer::mark_tables_ahead(stores).await?;
+    feed::end_feed_era(&stores.journal).await?;
+    reader::mark_tables_ahead(stores).await?;
     for fence in accepted {
         stores.journal.end_halt(fence).await?;
         tracing::info!(shard = %fence.shard, "a halted shard resumes");

@@ -125,7 +125,7 @@ async fn new_readers(
     Ok(readers)
 }
 
-/// The part of a view's record (`consumer/record.rs`) that a deploy reads.
+/// The part of a view's record (`view/record.rs`) that a deploy reads.
 #[derive(prost::Message)]
 struct RecordedView {
     #[prost(message, optional, tag = "2")]

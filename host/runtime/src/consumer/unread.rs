@@ -1,6 +1,6 @@
 //! Counts the events that a group gives up when an operator resets or deletes it.
 
-use crate::consumer::subscription::{EventTarget, Subscription};
+use crate::reader::subscription::{EventTarget, Subscription};
 use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::telemetry::Metrics;
 use stead_common::{Message, Revision};

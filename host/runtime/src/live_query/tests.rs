@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 
-use crate::consumer::Views;
 use crate::limits;
 use crate::live_query::{LiveCaller, LiveQueries};
 use crate::request::Request;
 use crate::router::tests::node::{Cluster, Node, shard};
+use crate::view::Views;
 use stead_common::testing::PATIENCE;
 use stead_common::{Code, Epoch, Status};
 

@@ -1,7 +1,7 @@
 //! Write tokens, by which a caller has a query wait for its commands.
 //!
 //! A token has no position. It is made once a write is durable, so the write lies before the end that its feed has
-//! when a node first sees the token, and `consumer/freshness.rs` waits for that end. So a commit need not report
+//! when a node first sees the token, and `view/freshness.rs` waits for that end. So a commit need not report
 //! offsets, a receipt need not keep them, and no token can name a position that never comes.
 
 use std::fmt;

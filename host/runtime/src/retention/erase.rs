@@ -8,9 +8,10 @@
 
 use prost::Message as _;
 
-use crate::consumer::{self, GroupStores, JournalGroup};
 use crate::entity::runner::ended_timers::EndedTimers;
 use crate::entity::store_errors::{unconfirmed, unreadable};
+use crate::groups::{self, JournalGroup};
+use crate::reader::GroupStores;
 use crate::replicated::Knowledge;
 use crate::request::CallError;
 use crate::retention::outcome::{RetentionNode, fence_of};
@@ -357,7 +358,7 @@ async fn views_of(
     address: &Address,
 ) -> Result<Vec<JournalGroup>, StoreError> {
     let live = node.map(|node| node.registry.live());
-    let mut views = consumer::all_groups(journal, live.as_deref()).await?;
+    let mut views = groups::all_groups(journal, live.as_deref()).await?;
     views.retain(|it| it.is_view && it.journal.as_ref().is_none_or(|of| *of == address.journal));
     Ok(views)
 }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use prost::Message as _;
 
-use crate::consumer::{Consumers, GroupStores};
 use crate::entity::Entities;
 use crate::entity::endings::HistoryClaim;
+use crate::groups::Consumers;
 use crate::limits::{BATCH_TASKS_MAX, CLOCK_AWAITED_FOR, SHRUNK_WAIT};
 use crate::limits::{
     RETENTION_BACKOFF_MAX, RETENTION_BACKOFF_MIN, RETENTION_LOOKS_EVERY, RETENTION_REASON_BYTES_MAX,
 };
+use crate::reader::GroupStores;
 use crate::replicated::Replicated;
 use crate::retention::beyond_reach::ReachWarnings;
 use crate::retention::log_file::ErasureFile;

@@ -11,8 +11,8 @@ use std::collections::{HashMap, HashSet};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::consumer::JournalGroup;
 use crate::entity::hold::HeldEntity;
+use crate::groups::JournalGroup;
 use crate::limits::TOMBSTONE_KEPT;
 use crate::limits::{ENTITIES_ENDED_AT_ONCE, IDEMPOTENCY_KEPT, RETENTION_BACKOFF_MAX};
 use crate::retention::gate::{self, Forgettable, Forgetting};

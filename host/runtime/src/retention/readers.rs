@@ -2,8 +2,10 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::consumer::{self, GroupStores, JournalGroup};
+use crate::groups::{self, JournalGroup};
 use crate::limits::LAGGARDS_MAX;
+use crate::reader::GroupStores;
+use crate::view;
 use stead_common::{Address, JournalName, Seq, Shard};
 use stead_journal::{Journal, Laggard, RetentionTask, StoreError};
 use stead_registry::Live;
@@ -41,7 +43,7 @@ impl JournalReaders {
             return Ok(Self(readers));
         }
         let mut away = None;
-        for group in consumer::all_groups(journal, Some(live)).await? {
+        for group in groups::all_groups(journal, Some(live)).await? {
             let Some((of, shards)) = group.journal.as_ref().and_then(|it| feeds.get_key_value(it))
             else {
                 continue;
@@ -72,7 +74,7 @@ impl JournalReaders {
         };
         let group = &self.of(&task.address).find(is_behind)?.group;
         let is_successor = |it: &JournalGroup| {
-            it.is_live && consumer::service_of(&it.name) == consumer::service_of(&group.name)
+            it.is_live && view::service_of(&it.name) == view::service_of(&group.name)
         };
         Some(match group.is_live {
             false if group.is_view && self.groups(&task.address).any(is_successor) => format!(

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
-use crate::consumer::{GroupStores, end_feed_era};
 use crate::entity::endings::forks::{self, ForkLife};
 use crate::entity::runner::ended_timers::EndedTimers;
 use crate::entity::store_errors::{unconfirmed, unreadable};
+use crate::feed::end_feed_era;
 use crate::limits::{LIST_PAGE_MAX, PURGE_AFTER_DEFAULT};
+use crate::reader::GroupStores;
 use crate::replicated::Knowledge;
 use crate::request::CallError;
 use crate::retention::erase::Erasing;

@@ -9,11 +9,11 @@ use futures_util::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::action::{Actions, Input, Messages, WeakActions, stream};
-use crate::consumer::Views;
 use crate::entity::WeakEntities;
 use crate::replicated::Replicated;
 use crate::request::{Caller, ReplyFuture, Request};
 use crate::router::{Clustered, Router};
+use crate::view::Views;
 use stead_common::Status;
 use stead_common::clock;
 use stead_common::trace::SpanKind;

@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 
-use crate::consumer::record::{RowSet, StoredRecord, ViewRecord, service_of, versioned_group};
-use crate::consumer::shard_position::{FEED_START, by_shard};
 use crate::driver::for_pages;
 use crate::limits::{CONSUMER_GROUPS_MAX, ENTITIES_ENDED_AT_ONCE, LIST_PAGE_MAX};
+use crate::reader::shard_position::{FEED_START, by_shard};
+use crate::view::record::{RowSet, StoredRecord, ViewRecord, service_of, versioned_group};
 use stead_common::{Address, Digest, Seq, Shard, clock};
 use stead_journal::{Deleted, EntityFilter, Fork, Journal, StoreError, TaskUpdate};
 use stead_registry::kind::ending;

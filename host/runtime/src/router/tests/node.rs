@@ -12,13 +12,13 @@ use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::consumer::Views;
 use crate::entity::{Entities, EntitiesConfig};
 use crate::functions::{ClusterLinks, Functions, FunctionsSetup};
 use crate::request::{Consistency, Request, SentBy};
 use crate::router::tls::PeerIdentity;
 use crate::router::{PeerReplicas, PeerService, Peers, Router, serve};
 use crate::topic::TopicPublisher;
+use crate::view::Views;
 use stead_cluster::routes::{Route, RouteTable};
 use stead_common::broker::VoidBrokers;
 use stead_common::config::{PeerTls, Secret, TlsFiles};

@@ -1,5 +1,10 @@
 //! Streams events to clients. The client keeps the position, so no event waits for it. It is told what it has missed.
 
+mod eras;
+mod token;
+
+pub use eras::end_feed_era;
+
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use base64::Engine as _;
@@ -7,11 +12,11 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
 use tokio::sync::watch;
 
-use crate::consumer::feed_eras::FeedEra;
-use crate::consumer::feed_token::{FeedToken, NewestRead};
-use crate::consumer::gaps;
-use crate::consumer::shard_position::{FEED_START, by_shard};
+use crate::feed::eras::FeedEra;
+use crate::feed::token::{FeedToken, NewestRead};
 use crate::limits;
+use crate::reader::gaps;
+use crate::reader::shard_position::{FEED_START, by_shard};
 use stead_common::clock::{self, Instant};
 use stead_common::{EntityId, JournalName, Shard};
 use stead_journal::{FeedEntry, GroupPosition, Journal, StoreError};
@@ -322,7 +327,6 @@ impl Feed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::consumer::end_feed_era;
     use stead_common::telemetry::Metrics;
     use stead_common::{Address, Epoch, Message, Seq};
     use stead_journal::memory::MemoryStore;

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::consumer::pace::ViewPace;
 use crate::limits::CONSUMER_STALL_KEPT;
+use crate::view::pace::ViewPace;
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{Gauge, GroupLabels, Metrics};
 use stead_common::{Address, Seq};

@@ -1,8 +1,8 @@
 //! The position that a reader of the feed keeps, and whether it still belongs to the store.
 
-use crate::consumer::feed_eras::FeedEra;
-use crate::consumer::resumption;
+use crate::feed::eras::FeedEra;
 use crate::limits;
+use crate::reader::resumption;
 use stead_common::Shard;
 use stead_journal::{Journal, StoreError};
 use stead_tables::{FeedMark, TablePosition};

@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
-use crate::consumer::notes::GroupNotes;
-use crate::consumer::record;
-use crate::consumer::shard_position::{FEED_START, ShardPosition, by_shard};
-use crate::consumer::stores::GroupStores;
-use crate::consumer::subscription::Subscription;
 use crate::limits;
+use crate::reader::notes::GroupNotes;
+use crate::reader::shard_position::{FEED_START, ShardPosition, by_shard};
+use crate::reader::stores::GroupStores;
+use crate::reader::subscription::Subscription;
+use crate::view::record;
 use stead_common::Shard;
 use stead_journal::{FeedRead, Fence, Journal, StoreError};
 use stead_registry::Start;

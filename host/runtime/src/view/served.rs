@@ -6,9 +6,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use crate::consumer::record::RowSet;
-use crate::consumer::row_types;
 use crate::limits;
+use crate::view::record::RowSet;
+use crate::view::row_types;
 use stead_common::{Digest, Status};
 use stead_query::SelectQuery;
 use stead_registry::Service;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use crate::consumer::entity_events::EntityEvents;
 use crate::limits;
+use crate::reader::entity_events::EntityEvents;
 use stead_common::clock::{self, Instant};
 use stead_common::failure_rule::retry_pause;
 use stead_common::{Address, Seq, Shard, shrunk};

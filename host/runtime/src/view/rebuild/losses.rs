@@ -1,12 +1,12 @@
 //! Finds tables that are gone, are ahead of a restored journal, or are from a backup.
 
-use crate::consumer::rebuild::{Rebuild, ViewProgress, is_ready};
-use crate::consumer::record::{RowSet, SeenSteps, ViewRecord};
-use crate::consumer::resumption;
-use crate::consumer::served::WaitingReason;
-use crate::consumer::stores::GroupStores;
-use crate::consumer::table_upkeep::TableStates;
 use crate::limits;
+use crate::reader::resumption;
+use crate::reader::stores::GroupStores;
+use crate::view::rebuild::{Rebuild, ViewProgress, is_ready};
+use crate::view::record::{RowSet, SeenSteps, ViewRecord};
+use crate::view::served::WaitingReason;
+use crate::view::table_upkeep::TableStates;
 use stead_common::clock;
 use stead_journal::StoreError;
 use stead_registry::ViewSchema;

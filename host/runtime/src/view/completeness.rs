@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::consumer::projection::is_delayed;
-use crate::consumer::query::Views;
-use crate::consumer::record;
-use crate::consumer::shard_position::is_recovered;
 use crate::limits::{LAGGARDS_MAX, WRITE_TOKEN_WAIT_MAX};
+use crate::reader::shard_position::is_recovered;
+use crate::view::projection::is_delayed;
+use crate::view::query::Views;
+use crate::view::record;
 use stead_common::{Shard, Status, clock};
 use stead_journal::StoreError;
 use stead_registry::group_record::GroupRecord;

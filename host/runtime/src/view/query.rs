@@ -8,11 +8,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::consumer::freshness::Freshness;
-use crate::consumer::served::{ServedViews, WantedView};
-use crate::consumer::stores::GroupStores;
 use crate::limits;
+use crate::reader::stores::GroupStores;
 use crate::request::Request;
+use crate::view::freshness::Freshness;
+use crate::view::served::{ServedViews, WantedView};
 use stead_common::{EntityId, Status, clock};
 use stead_journal::Journal;
 use stead_query::{
@@ -24,10 +24,10 @@ use stead_tables::{QueryDatabase, ReadKind, ViewTable};
 /// The rows of all views. Cheap to clone.
 #[derive(Clone)]
 pub struct Views {
-    pub(super) stores: GroupStores,
-    pub(super) served: Arc<ServedViews>,
+    pub(crate) stores: GroupStores,
+    pub(crate) served: Arc<ServedViews>,
     pub(super) live_reads: Arc<Semaphore>,
-    pub(super) freshness: Freshness,
+    pub(crate) freshness: Freshness,
     learned: Arc<LearnedIndexes>,
 }
 

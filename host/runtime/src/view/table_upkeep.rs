@@ -12,11 +12,11 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::consumer::record::{self, RowSet, ViewRecord};
-use crate::consumer::served::ServedViews;
-use crate::consumer::stores::GroupStores;
 use crate::limits;
+use crate::reader::stores::GroupStores;
 use crate::upgrade::from_ca77ce74;
+use crate::view::record::{self, RowSet, ViewRecord};
+use crate::view::served::ServedViews;
 use stead_common::clock::{self, Instant};
 use stead_common::{Digest, backoff};
 use stead_journal::{Journal, StoreError};

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::consumer::record;
-use crate::consumer::served::WaitingReason;
-use crate::consumer::shard_position::{behind, by_shard};
-use crate::consumer::{Consumers, Inner};
+use crate::groups::{Consumers, Inner};
 use crate::limits;
+use crate::reader::shard_position::{behind, by_shard};
+use crate::view::record;
+use crate::view::served::WaitingReason;
 use stead_common::Shard;
 use stead_common::broker::BrokerTopic;
 use stead_journal::{Laggard, StoreError};

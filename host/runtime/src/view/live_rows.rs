@@ -5,9 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::select_all;
 
-use crate::consumer::query::Views;
 use crate::limits;
 use crate::request::Request;
+use crate::view::query::Views;
 use stead_common::{Address, Code, Status, clock};
 use stead_journal::ChangeWatch;
 

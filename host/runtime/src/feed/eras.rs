@@ -7,7 +7,7 @@
 //!
 //! Readers begin the eras, so a store without readers has none. An era that has ended keeps one small record.
 
-use crate::consumer::shard_position::{FEED_START, by_shard};
+use crate::reader::shard_position::{FEED_START, by_shard};
 use stead_common::{Shard, clock};
 use stead_journal::{Journal, StoreError};
 use stead_registry::host_record::{HostRecord, RecordKey};

@@ -5,9 +5,9 @@
 //! comparison has ended, and fresh queries wait for the event. If the new code accepts an event that an operator has
 //! skipped, the view is rebuilt with that event, unless the journal is trimmed.
 
-use crate::consumer::record::RowSet;
-use crate::consumer::subscription::view_of;
 use crate::limits;
+use crate::reader::subscription::view_of;
+use crate::view::record::RowSet;
 use stead_journal::{EntityFilter, Journal};
 use stead_registry::verification::rows::{self, RowVerdict};
 use stead_registry::{DeployError, Registry};

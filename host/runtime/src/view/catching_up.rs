@@ -6,8 +6,8 @@
 
 use std::collections::HashMap;
 
-use crate::consumer::shard_position::{FEED_START, behind};
 use crate::limits;
+use crate::reader::shard_position::{FEED_START, behind};
 use stead_common::Shard;
 use stead_common::clock::Instant;
 use stead_journal::GroupPosition;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::consumer::record::{self, service_of};
 use crate::limits::LIST_PAGE_MAX;
+use crate::view::record::{self, service_of};
 use stead_common::JournalName;
 use stead_journal::{Journal, StoreError};
 use stead_registry::Live;

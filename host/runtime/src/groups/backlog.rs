@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-use crate::consumer::Inner;
-use crate::consumer::operator::OperatorRequest;
-use crate::consumer::shard_position::{behind, by_shard};
 use crate::driver::{DueWork, WorkBacklog, WorkError};
+use crate::groups::Inner;
+use crate::reader::operator::OperatorRequest;
+use crate::reader::shard_position::{behind, by_shard};
 use stead_common::Shard;
 use stead_common::clock;
 

@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use crate::consumer::entity_events::EntityEvents;
-use crate::consumer::shard_position::is_recovered;
 use crate::limits::VIEW_STEP_ROW_BYTES_MAX;
 use crate::printed;
+use crate::reader::entity_events::EntityEvents;
+use crate::reader::shard_position::is_recovered;
 use stead_common::{Address, Message, Seq};
 use stead_journal::{Journal, Laggard, StoreError, StoredEvent};
 use stead_registry::history::{self, History, HistoryStep};

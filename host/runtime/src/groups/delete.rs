@@ -1,9 +1,9 @@
 //! Deletes the rows of a group that no live service uses.
 
-use crate::consumer::Consumers;
-use crate::consumer::all_groups::all_groups;
-use crate::consumer::record::{self, StoredRecord};
 use crate::consumer::unread;
+use crate::groups::Consumers;
+use crate::groups::all_groups::all_groups;
+use crate::view::record::{self, StoredRecord};
 use stead_common::Status;
 use stead_common::log::OPERATOR;
 use stead_journal::StoreError;

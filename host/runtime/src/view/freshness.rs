@@ -20,11 +20,11 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, WeakShared, try_join_all};
 use parking_lot::Mutex;
 
-use crate::consumer::projection::is_delayed;
-use crate::consumer::shard_position::{FEED_START, is_recovered};
-use crate::consumer::stores::GroupStores;
 use crate::limits;
+use crate::reader::shard_position::{FEED_START, is_recovered};
+use crate::reader::stores::GroupStores;
 use crate::request::{Request, WriteToken};
+use crate::view::projection::is_delayed;
 use stead_common::clock::{self, Instant};
 use stead_common::test_hooks::{Safeguard, lacks};
 use stead_common::{Address, Shard, Status, backoff};

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use crate::consumer::record;
-use crate::consumer::resumption::has_read_this_journal;
 use crate::limits::{COPY_LAGGARDS_MAX, FEED_PAGE_BYTES, FEED_PAGE_EVENTS};
+use crate::reader::resumption::has_read_this_journal;
+use crate::view::record;
 use stead_common::Shard;
 use stead_journal::copy::CopyError;
 use stead_journal::{Journal, Laggard, Store, StoreError};

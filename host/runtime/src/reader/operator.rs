@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use tokio::sync::oneshot;
 
-use crate::consumer::entity_events::EntityEvents;
-use crate::consumer::shard_position::{FEED_START, ShardPosition, is_recovered};
-use crate::consumer::shard_reader::ShardReader;
-use crate::consumer::{record, unread};
+use crate::consumer::unread;
+use crate::reader::entity_events::EntityEvents;
+use crate::reader::shard_position::{FEED_START, ShardPosition, is_recovered};
+use crate::reader::shard_reader::ShardReader;
+use crate::view::record;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Seq, Shard, Status};
 use stead_journal::StoreError;
