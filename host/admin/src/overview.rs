@@ -22,7 +22,7 @@ use stead_proto::time;
 use crate::Admin;
 use crate::limits::{OVERVIEW_CHECK_MAX, OVERVIEW_NODE_CHECK_MAX};
 use finding::Finding;
-use stead_common::{Code, NodeId, Status, text};
+use stead_common::{NodeId, Status, text};
 
 pub(crate) use failures::RecentFailures;
 
@@ -93,14 +93,7 @@ impl Admin {
     }
 
     async fn overview_of(&self, node: NodeId) -> Result<api::Overview, Status> {
-        match self.answer_of::<api::Overview>(node, "GetOverview", &()).await {
-            Err(status) if status.code == Code::Unimplemented => {
-                let found = self.check_older_node(node).await?;
-                let findings = found.into_iter().map(|finding| finding.0).collect();
-                Ok(api::Overview { findings, ..Default::default() })
-            }
-            response => response,
-        }
+        self.answer_of(node, "GetOverview", &()).await
     }
 
     fn overview(&self, mut findings: Vec<Finding>, nodes: u32) -> api::Overview {

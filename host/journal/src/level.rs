@@ -6,7 +6,7 @@
 use std::fmt;
 
 /// The oldest release whose nodes may run beside this binary.
-pub const OLDEST_NEIGHBOUR: Release = Release { version: "0.2.0", level: NodeLevel(15) };
+pub const OLDEST_NEIGHBOUR: Release = Release { version: "0.3.0", level: NodeLevel(19) };
 
 macro_rules! gates {
     ($($name:ident = $level:literal,)*) => {
@@ -19,12 +19,7 @@ macro_rules! gates {
 }
 
 // A line is `NAME = LEVEL,` with the next level. Levels are stored, so a number is never used again.
-gates! {
-    REMOVED_TARGETS = 16,
-    PERIOD_RECEIPTS = 17,
-    CONNECTIONS_AND_UPLOADS = 18,
-    MODULE_PROPERTIES = 19,
-}
+gates! {}
 
 /// A released version of the host, and the level with which its nodes register.
 #[derive(Clone, Copy, Debug)]

@@ -52,6 +52,7 @@ const POSTGRES: &[MigrationSource] = &[
     (20, "period receipts", include_str!("../migrations/postgres/0020_period_receipts.sql")),
     (21, "trim times", include_str!("../migrations/postgres/0021_trim_times.sql")),
     (22, "unchecked losses", include_str!("../migrations/postgres/0022_unchecked_losses.sql")),
+    (23, "neighbours", include_str!("../migrations/postgres/0023_neighbours.sql")),
 ];
 
 pub fn sqlite() -> Migrator {

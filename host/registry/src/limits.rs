@@ -203,6 +203,3 @@ pub const STATIC_PATH_BYTES_MAX: usize = KIB;
 
 /// The request headers that a method asks for in `(stead.http)`.
 pub const ASKED_HEADERS_MAX: usize = 16;
-
-/// A node of 0.2.0 cannot start an instance with a larger WebAssembly table.
-pub const OLDER_NODE_TABLE_ELEMENTS_MAX: u64 = 20_000;

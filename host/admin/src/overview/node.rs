@@ -8,7 +8,7 @@ use stead_proto::admin::v1 as api;
 use crate::overview::finding::{Finding, FoundCount};
 use crate::{Admin, limits};
 use stead_common::telemetry::WorkLabels;
-use stead_common::{NodeId, Status, clock, text};
+use stead_common::{Status, clock, text};
 use stead_runtime::driver::WorkKind;
 use stead_runtime::retention::ErasureFile;
 
@@ -39,24 +39,6 @@ impl Admin {
         if let Some(canary) = &self.registry.live().canary {
             findings.extend(canary.broken.first().map(|reason| broken_canary(reason)));
         }
-        Ok(findings)
-    }
-
-    /// A node of 0.2.0 has no overview. It is judged by what it can tell.
-    pub(super) async fn check_older_node(&self, id: NodeId) -> Result<Vec<Finding>, Status> {
-        let (node, services) = tokio::try_join!(
-            self.answer_of::<api::Node>(id, "GetNode", &()),
-            self.answer_of::<api::ListServicesResponse>(id, "ListServices", &()),
-        )?;
-        let mut findings = of_node(&node, &services);
-        let summary = format!("nodes of Stead {} could be checked only in part", node.version);
-        let older = Finding::notice("older_nodes", summary)
-            .subject(&node.version)
-            .detail("they do not report overdue or dropped work, calls behind limits, stalled consumers, failed commits or crashed entities")
-            .advice("finish the rolling update")
-            .command("stead cluster status")
-            .page("cluster");
-        findings.push(older);
         Ok(findings)
     }
 

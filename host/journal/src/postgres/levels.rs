@@ -2,7 +2,7 @@
 
 use crate::error::StoreError;
 use crate::level::NodeLevel;
-use crate::postgres::pool::{ConnectionPool, PgQuery};
+use crate::postgres::pool::ConnectionPool;
 use crate::postgres::query::{get, rows};
 
 /// While one node is behind, the update is not over, and others like it may come back.
@@ -17,11 +17,6 @@ pub(super) async fn require(
     pool: &ConnectionPool,
     level: NodeLevel,
 ) -> Result<Vec<String>, StoreError> {
-    let behind = rows(pool, requirement(level)).await?;
+    let behind = rows(pool, sqlx::query(REQUIRE).bind(i64::from(level))).await?;
     behind.iter().map(|row| get::<String>(row, 0)).collect()
-}
-
-/// The statement of [`require`].
-pub(super) fn requirement(level: NodeLevel) -> PgQuery<'static> {
-    sqlx::query(REQUIRE).bind(i64::from(level))
 }

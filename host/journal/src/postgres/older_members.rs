@@ -102,11 +102,17 @@ async fn read(
     Ok(query.fetch_all(connection).await?.into_iter().map(member).collect())
 }
 
-/// How a cluster with this schema gets to this version.
-pub fn way_to_update(schema: i64) -> String {
+/// How a cluster with this schema, and with a member of the version `oldest`, gets to this version.
+pub fn way_to_update(schema: i64, oldest: &str) -> String {
     if schema <= SCHEMA_OF_FAD7E1E {
         return "stop all its nodes, because its release fad7e1e works beside no later one".into();
     }
-    let next = if schema <= SCHEMA_OF_CA77CE74 { "69c1b509" } else { OLDEST_NEIGHBOUR.version };
+    let next = if schema <= SCHEMA_OF_CA77CE74 {
+        "69c1b509"
+    } else if oldest == "0.1.0" {
+        "0.2.0"
+    } else {
+        OLDEST_NEIGHBOUR.version
+    };
     format!("update the cluster to {next} first, one release at a time, or stop all its nodes")
 }

@@ -223,8 +223,8 @@ async fn refuse_older_members(
     Err(PrepareError::Refused(OpenError::OlderNodes {
         store: database.name.clone(),
         address: running.address,
+        way: older_members::way_to_update(schema, &running.version),
         version: running.version,
-        way: older_members::way_to_update(schema),
     }))
 }
 

@@ -1,7 +1,7 @@
 //! The partitions of `period_receipt`. Each takes the receipts that expire in one period, and is emptied as a whole.
 //!
 //! The table `receipt` can take any receipt, and readers look in both. It gets those that may be held or replaced, and
-//! all others while their period has no partition. So an older member, a long dump or a wrong clock costs only speed.
+//! all others while their period has no partition. So a long dump or a wrong clock costs only speed.
 //!
 //! The partitions are a fixed ring. Tables that come and go would break logical replication, a dump that is just
 //! starting, and nodes with different roles.
@@ -9,9 +9,7 @@
 use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::error::StoreError;
-use crate::level::NodeLevel;
 use crate::limits::{RECEIPT_PARTITION_WAIT_MAX, RECEIPT_PARTITIONS, RECEIPT_PERIOD_MS};
-use crate::postgres::levels;
 use crate::postgres::pool::ConnectionPool;
 use crate::postgres::query::{changed, get, rows};
 use crate::store::{EntityWrite, Receipt};
@@ -63,10 +61,6 @@ impl ReceiptPeriod {
     /// Gives the period its partition if that is free. Returns whether this connection may write the period's receipts
     /// there from now on. Another connection may lead to a promoted standby that lacks the assignment.
     pub async fn assign(self, connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-        let older = levels::requirement(NodeLevel::PERIOD_RECEIPTS);
-        if !older.fetch_all(&mut *connection).await?.is_empty() {
-            return Ok(false);
-        }
         let partition = self.partition() as i16;
         let until_ms = number(self.until_ms());
         sqlx::query(ASSIGN).bind(partition).bind(until_ms).execute(&mut *connection).await?;

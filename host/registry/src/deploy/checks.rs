@@ -9,7 +9,7 @@ use super::loaded_revision::LoadedRevision;
 use super::topics;
 use crate::compatibility::{self, Rename, Schema, SchemaComparison};
 use crate::error::DeployError;
-use crate::limits::{FAULTS_TOLD_MAX, OLDER_NODE_TABLE_ELEMENTS_MAX};
+use crate::limits::FAULTS_TOLD_MAX;
 use crate::modules::{LoadedModule, Modules};
 use crate::rule::{Allowed, Break, Rule};
 use crate::{EdgeOptions, bodyless_routes, consume, needs, plan, schema_history, view_queries};
@@ -157,29 +157,9 @@ async fn outdated_nodes(
     Ok(Some(Break::new(Rule::NodesOutdated, what)))
 }
 
-/// The level that nodes need for a module, and the reason.
-fn newest_feature(loaded: &LoadedModule) -> Option<(NodeLevel, &'static str)> {
-    if loaded.module.component.computes() {
-        return Some((NodeLevel::MODULE_PROPERTIES, "declares `compute`"));
-    }
-    if loaded.module.component.initial_table_elements() > OLDER_NODE_TABLE_ELEMENTS_MAX {
-        return Some((
-            NodeLevel::MODULE_PROPERTIES,
-            "has a WebAssembly table of over 20,000 elements",
-        ));
-    }
-    // Earlier nodes would take minutes to compile it, and give its start predictable random numbers.
-    if stead_wasm::twins::is_go(&loaded.module.sdk) {
-        return Some((NodeLevel::MODULE_PROPERTIES, "was built with the Go SDK"));
-    }
-    let reason = "or its SDK has connections or streamed requests";
-    needs_connections_or_uploads(loaded).then_some((NodeLevel::CONNECTIONS_AND_UPLOADS, reason))
-}
-
-fn needs_connections_or_uploads(loaded: &LoadedModule) -> bool {
-    let mut methods = loaded.services.iter().flat_map(|service| service.methods.values());
-    loaded.module.component.imports_connections_or_uploads()
-        || methods.any(|method| method.is_connection())
+/// The level that nodes need for a module, and the reason. The oldest neighbour can load every module.
+fn newest_feature(_loaded: &LoadedModule) -> Option<(NodeLevel, &'static str)> {
+    None
 }
 
 /// Earlier code lacks the methods and the values that were added since. That is what a rollback is for, so it is only
@@ -277,36 +257,4 @@ fn misreads(rule: Rule) -> bool {
             | Rule::KeyMoved
             | Rule::OptionDropped
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::output::OutputLog;
-    use crate::testing::{describe, describing};
-    use stead_common::Digest;
-    use stead_wasm::fixtures::{Guest, engine, load};
-
-    const SERVICE: &str = r#"syntax = "proto3"; package t; import "stead/options.proto";
-        message M { string id = 1 [(stead.entity_key) = true]; }
-        service A { rpc Do(M) returns (M); }"#;
-
-    fn needed_level(sdk: &str, table_elements: u64) -> Option<NodeLevel> {
-        let mut description = describe(SERVICE, &[("t.A", "a")]);
-        description.sdk = sdk.into();
-        let table = format!("(table {table_elements} funcref) (;items;)");
-        let module = describing(Guest::new().with_items(&table), &description);
-        let engine = engine();
-        let component = load(&engine, module.to_vec()).unwrap();
-        let loaded =
-            LoadedModule::of(Digest::of(&module), "m.wasm", component, None, &OutputLog::default());
-        newest_feature(&loaded.unwrap()).map(|(level, _)| level)
-    }
-
-    #[test]
-    fn go_and_large_tables_need_updated_nodes() {
-        assert_eq!(needed_level("test", 20_000), None);
-        assert_eq!(needed_level("test", 20_001), Some(NodeLevel::MODULE_PROPERTIES));
-        assert_eq!(needed_level("stead-sdk-go/0.3.0", 1), Some(NodeLevel::MODULE_PROPERTIES));
-    }
 }

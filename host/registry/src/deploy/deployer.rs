@@ -433,7 +433,6 @@ impl Deployer {
             planned.warnings.extend(stranded.warnings);
             return Ok(planned);
         }
-        stranded.warn_of_older_nodes(&self.journal).await?;
         let stays =
             |old: &LoadedModule| next.in_use().any(|it| it.module.digest == old.module.digest);
         let retired: Vec<_> = self.current.in_use().filter(|old| !stays(old)).collect();

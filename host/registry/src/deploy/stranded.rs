@@ -13,7 +13,7 @@ use crate::live::{Live, Service};
 use crate::removed_targets::WorkTarget;
 use crate::topics::SUBSCRIPTION;
 use stead_common::{Address, Message, Shard, clock};
-use stead_journal::{Journal, NodeLevel, StoreError};
+use stead_journal::{Journal, StoreError};
 
 pub struct StrandedWork {
     pub removed: Vec<WorkTarget>,
@@ -76,22 +76,6 @@ impl StrandedWork {
             }
         }
         Ok(clock::unix_ms().max(latest_ms))
-    }
-
-    /// Older nodes know no removals. If none is a member, none can join from now on, so a mere plan must not call this.
-    pub async fn warn_of_older_nodes(&mut self, journal: &Journal) -> Result<(), StoreError> {
-        if self.removed.is_empty() {
-            return Ok(());
-        }
-        let older = journal.require_level(NodeLevel::REMOVED_TARGETS).await?;
-        if !older.is_empty() {
-            self.warnings.push(format!(
-                "nodes of an older release ({}) skip the events and messages of removed methods, and fail their \
-                 steps; if such work is left, deploy the methods again until all nodes are updated",
-                older.join(", ")
-            ));
-        }
-        Ok(())
     }
 }
 

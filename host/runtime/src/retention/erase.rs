@@ -22,8 +22,8 @@ use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, Seq, Status};
 use stead_journal::{
-    Journal, LifeId, NodeLevel, OutboxRow, RetentionTask, ShardChange, ShardWrite, StoreError,
-    TaskAgain, TaskKind, TaskOutcome,
+    Journal, LifeId, OutboxRow, RetentionTask, ShardChange, ShardWrite, StoreError, TaskAgain,
+    TaskKind, TaskOutcome,
 };
 use stead_registry::Kind;
 use stead_registry::kind::ending::{self, TaskDetail};
@@ -179,7 +179,6 @@ impl Erasing<'_> {
             erased.dead_letters += late;
             journal.overwrite_deleted().await.map_err(unreadable)?;
         }
-        erased.beyond_reach.extend(warning_of_older_nodes(journal).await.map_err(unreadable)?);
         erased.beyond_reach.extend(beyond_reach::claims_of_connections(&node.registry.live()));
         node.reach_warnings.write(&node.registry, &address.journal, &erased.beyond_reach);
         let done: Vec<_> =
@@ -319,20 +318,6 @@ impl Erasing<'_> {
         }
         Ok(())
     }
-}
-
-/// The age of work came with the same level as removed targets.
-async fn warning_of_older_nodes(journal: &Journal) -> Result<Option<String>, StoreError> {
-    let older = journal.require_level(NodeLevel::REMOVED_TARGETS).await?;
-    if older.is_empty() {
-        return Ok(None);
-    }
-    let warning = format!(
-        "nodes of an older release ({}) let earlier work fill an erased entity again, or keep its data in a dead \
-         letter; when all nodes are updated, repeat the erasure and look at `stead dead-letters list`",
-        older.join(", ")
-    );
-    Ok(Some(warning))
 }
 
 /// The latest time among the first events of the id's later lives. A clock may have been set back between them.

@@ -251,13 +251,3 @@ async fn stored_work_is_reported_once_for_an_erased_id_that_a_client_has_reused(
     erase(&site, alan).await;
     assert_eq!(in_status().await, [false; 3]);
 }
-
-#[tokio::test]
-async fn an_erasure_beside_a_node_of_an_older_release_says_to_repeat_it() {
-    let site = Site::start(StoreKind::Postgres, &[]).await;
-    let ledger = Of("Ledgers", "ada");
-    site.run(ledger, &["emit:old;"]).await;
-    site.store.execute("UPDATE node SET schema_version = 15".into()).await;
-    let report = site.act(ledger, "erase", json!({})).await.ok();
-    assert!(report.to_string().contains("nodes of an older release"), "{report}");
-}

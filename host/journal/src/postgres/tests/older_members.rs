@@ -1,6 +1,6 @@
 //! A migration beside the members of earlier releases. Rows that are written here stand for them.
 
-use sqlx::{Connection, Executor, PgConnection};
+use sqlx::{Executor, PgConnection};
 use stead_common::config::Secret;
 use stead_test_postgres::Server;
 
@@ -8,10 +8,11 @@ use super::levels::registers;
 use crate::postgres::{ClusterHome, Database, prepare, prepare_unused};
 use crate::{NodeLevel, OpenError, migrations};
 
-/// The last migration of fad7e1e, of ca77ce74 and of 372af5cd.
+/// The last migration of fad7e1e, of ca77ce74, of 372af5cd and of fc39f4f4.
 const FIRST_SCHEMA: i64 = 5;
 const SECOND_SCHEMA: i64 = 7;
 const SCHEMA_OF_0_2: i64 = 17;
+const SCHEMA_OF_0_3: i64 = 22;
 
 const A_MEMBER_WITH_A_SHARD: &str = "\
 INSERT INTO cluster (one, cluster_id, shards, created_at_ms) VALUES (TRUE, '0123456789abcdef', 1, 0); \
@@ -25,6 +26,13 @@ async fn store_with_a_member(schema: i64) -> (Secret, PgConnection) {
     let mut connection = Database::parse(&url).unwrap().connect().await.unwrap();
     migrations::postgres().run_direct(Some(schema), &mut connection, false).await.unwrap();
     connection.execute(A_MEMBER_WITH_A_SHARD).await.unwrap();
+    (url, connection)
+}
+
+async fn store_of_0_3_with_a_member(level: NodeLevel) -> (Secret, PgConnection) {
+    let (url, mut connection) = store_with_a_member(SCHEMA_OF_0_2).await;
+    assert!(registers(&mut connection, "the older member", Some(level)).await);
+    migrations::postgres().run_direct(Some(SCHEMA_OF_0_3), &mut connection, false).await.unwrap();
     (url, connection)
 }
 
@@ -51,11 +59,10 @@ async fn refusal_beside_members<T: std::fmt::Debug>(
 
 #[tokio::test]
 async fn a_command_that_needs_an_unused_store_does_not_migrate_that_of_a_running_neighbour() {
-    let (url, mut old) = store_with_a_member(SCHEMA_OF_0_2).await;
-    assert!(registers(&mut old, "the older member", Some(NodeLevel(15))).await);
+    let (url, mut old) = store_of_0_3_with_a_member(NodeLevel(19)).await;
     let refusal = refusal_beside_members(&url, prepare_unused(&url, 1)).await;
     assert!(matches!(refusal, OpenError::StoreInUse { .. }), "{refusal}");
-    assert_eq!(number(&mut old, "SELECT max(version) FROM _sqlx_migrations").await, SCHEMA_OF_0_2);
+    assert_eq!(number(&mut old, "SELECT max(version) FROM _sqlx_migrations").await, SCHEMA_OF_0_3);
 }
 
 #[tokio::test]
@@ -89,25 +96,10 @@ async fn a_silent_one_is_shut_out_but_may_still_run_on_the_original_of_a_copy() 
 }
 
 #[tokio::test]
-async fn the_format_is_switched_beside_a_member_of_0_2_whether_or_not_that_is_faster() {
-    const ITS_SWITCH: &str = "ALTER TABLE shard RENAME next_off TO min_end; UPDATE store_format SET serves_older_nodes = FALSE";
-    for is_faster in [false, true] {
-        let (url, mut neighbour) = store_with_a_member(SCHEMA_OF_0_2).await;
-        assert!(registers(&mut neighbour, "the older member", Some(NodeLevel(15))).await);
-        let switches = async {
-            if !is_faster {
-                return;
-            }
-            let mut switch = neighbour.begin().await.unwrap();
-            switch.execute(ITS_SWITCH).await.unwrap();
-            let waiting = "SELECT count(*) FROM pg_locks WHERE relation = 'shard'::regclass AND NOT granted \
-                AND database = (SELECT oid FROM pg_database WHERE datname = current_database())";
-            while number(&mut switch, waiting).await == 0 {}
-            switch.commit().await.unwrap();
-        };
-        let ((), prepared) = tokio::join!(switches, prepare(&url, 1));
-        prepared.unwrap();
-        let switched = "SELECT count(min_end) FROM shard, store_format WHERE owner IS NOT NULL AND NOT serves_older_nodes";
-        assert_eq!(number(&mut neighbour, switched).await, 1);
-    }
+async fn the_last_member_of_0_2_must_be_updated_to_0_3_first() {
+    let (url, mut old) = store_of_0_3_with_a_member(NodeLevel(15)).await;
+    old.execute("UPDATE node SET version = '0.2.0'").await.unwrap();
+    let refusal = refusal_beside_members(&url, prepare(&url, 1)).await;
+    assert!(refusal.to_string().contains("to 0.3.0 first"), "{refusal}");
+    assert_eq!(number(&mut old, "SELECT max(version) FROM _sqlx_migrations").await, SCHEMA_OF_0_3);
 }

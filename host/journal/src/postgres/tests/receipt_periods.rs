@@ -1,10 +1,9 @@
 //! Receipts in partitions, beside those in the table `receipt`.
 
-use super::levels::registers;
 use super::*;
 use crate::limits::{RECEIPT_PARTITIONS, RECEIPT_PERIOD_MS};
 use crate::postgres::receipt_periods::{entity_hash, key_hash};
-use crate::{OLDEST_NEIGHBOUR, Receipt, ReceiptOwner, ReceiptStore, RetentionStore, UsageStore};
+use crate::{Receipt, ReceiptOwner, ReceiptStore, RetentionStore, UsageStore};
 use stead_common::Repeater;
 
 /// The first and the last moment of one period.
@@ -68,17 +67,16 @@ fn the_stored_hashes_never_change() {
 }
 
 #[tokio::test]
-async fn partitions_wait_for_the_last_older_member_which_then_stays_out() {
+async fn the_receipts_of_both_tables_are_listed_counted_and_swept() {
     let opened = open(1).await;
-    let connection = &mut opened.store.connection().await.unwrap();
-    assert!(registers(connection, "old", Some(OLDEST_NEIGHBOUR.level)).await);
+    // No partition is free.
+    opened.sql("UPDATE receipt_partition SET until_ms = 1e18").await;
     opened.run_command(command(0, "before", FIRST_MS)).await;
     assert_eq!(opened.plain_and_partitioned().await, (1, 0));
-    opened.sql("UPDATE node SET state = 'gone'").await;
+    opened.sql("UPDATE receipt_partition SET until_ms = 0").await;
     opened.reconnect_lane().await;
     opened.run_command(command(1, "after", FIRST_MS)).await;
     assert_eq!(opened.plain_and_partitioned().await, (1, 1));
-    assert!(!registers(connection, "old", Some(OLDEST_NEIGHBOUR.level)).await);
 
     let store = &opened.store;
     let keys = Some(vec!["before".to_owned(), "after".to_owned()]);
