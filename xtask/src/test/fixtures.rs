@@ -19,7 +19,7 @@ pub const RUST_GUESTS: &str = "rust-guests";
 /// Among the needs of a suite: a host that carries the built TypeScript SDK, for `stead new`.
 pub const HOST_WITH_SDK: &str = "host-with-sdk";
 /// No default suite uses these. They are built if a suite names them, or when a test asks.
-const RARE_GUESTS: [&str; 16] = [
+const RARE_GUESTS: [&str; 17] = [
     "calendars",
     "cart-totals",
     "crossing",
@@ -34,6 +34,7 @@ const RARE_GUESTS: [&str; 16] = [
     "shopping-cart-wasip2",
     "ticket-router",
     "tck-workflow",
+    "tenants",
     "together",
     "topics",
 ];
