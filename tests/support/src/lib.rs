@@ -31,6 +31,8 @@ pub mod embeddings;
 
 pub mod endings;
 
+pub mod tenants;
+
 pub mod together;
 
 pub mod certificates;

@@ -54,7 +54,7 @@ pub const SUITES: &[Suite] = &[
         about: "the examples of every release build with today's SDKs",
         tests: &["e2e::old_examples::"],
         limit: LONG.limit,
-        needs: &["typescript", "python"],
+        needs: &["typescript", "python", "go"],
         ..CI
     },
     Suite {
@@ -66,9 +66,9 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "budgets",
-        about: "instructions for each kind of call, counted by valgrind",
+        about: "instructions for each kind of call, and statements and pages of views",
         tests: &["budgets::", "bench::"],
-        needs: &["valgrind", "shopping-cart-ts", "tck-every-kind"],
+        needs: &["valgrind", "postgresql", "shopping-cart-ts", "tck-every-kind", "tenants"],
         ..CI
     },
     Suite {
@@ -246,7 +246,7 @@ pub const SUITES: &[Suite] = &[
         name: "update",
         about: "a rolling update from the binary of the newest release; needs git's history",
         long_tests: &["faults::updates::", "faults::subscriptions::"],
-        needs: &["release", "kafka", "clients", "readings"],
+        needs: &["release", "kafka", "clients", "readings", "tenants"],
         ..LONG
     },
     Suite {
