@@ -45,8 +45,8 @@ pub struct BenchArgs {
     /// Compare the time to compile a module with plain wasmtime instead
     #[arg(long, group = "part")]
     compilation: bool,
-    /// Measure the mixed load of a shop on three nodes instead; takes an hour
-    #[arg(long, group = "part", group = "timed")]
+    /// Measure a shop with views, consumers and live lists against a tenth of it instead
+    #[arg(long, group = "part", group = "timed", group = "sized")]
     shop: bool,
     /// Measure a large store against a tenth of it instead
     #[arg(long, group = "part", group = "sized")]
@@ -72,11 +72,12 @@ pub struct BenchArgs {
     /// Measure expiry, purging and erasure instead
     #[arg(long, group = "part", group = "timed", group = "sized")]
     endings: bool,
-    /// The number of entities that --endings purges, or that --growth stores [default: 1000000]
+    /// The number of entities that --endings purges, or that --growth or --shop stores [default: 1000000; for
+    /// --shop 100000]
     #[arg(long, requires = "sized", value_parser = clap::value_parser!(u64).range(1_000..))]
     entities: Option<u64>,
     /// For how long --endings creates sessions in each store, --shop goes on, or --dumps holds a snapshot
-    /// [default: 600; 3600; 600]
+    /// [default: 600; 240; 600]
     #[arg(long, requires = "timed", value_parser = clap::value_parser!(u64).range(4..))]
     seconds: Option<u64>,
     /// Measure the queries of views instead

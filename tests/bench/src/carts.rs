@@ -19,8 +19,6 @@ pub enum CartIds {
     Among(u64),
     /// A new one each time.
     New,
-    /// Of so many, the nth about an nth as often as the first.
-    Skewed(u64),
 }
 
 /// One kind of request.
@@ -140,9 +138,6 @@ fn requests(kinds: &[(usize, CartLoad)]) -> Requests {
         let cart = match kind.ids {
             CartIds::Among(count) => random.below(count),
             CartIds::New => random.number(),
-            CartIds::Skewed(count) => {
-                (count as f64).powf(random.number() as f64 / u64::MAX as f64) as u64
-            }
         };
         kind.write(cart, &mut random, out);
     };

@@ -35,7 +35,7 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
 }
 
 /// Starts a PostgreSQL server that syncs its commits, because it is part of the measurement.
-fn server() -> Server {
+pub fn server() -> Server {
     server_with(&["shared_preload_libraries=pg_stat_statements"])
 }
 

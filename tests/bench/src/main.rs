@@ -79,7 +79,7 @@ struct Arguments {
     /// Compare the time to compile a module with plain wasmtime instead
     #[arg(long)]
     compilation: bool,
-    /// Measure the mixed load of a shop instead
+    /// Measure a shop with views, consumers and live lists instead
     #[arg(long)]
     shop: bool,
     /// Measure a large store instead
@@ -106,7 +106,7 @@ struct Arguments {
     /// Measure expiry, purging and erasure instead
     #[arg(long)]
     endings: bool,
-    /// The number of entities that --endings purges, --growth stores, or --brokers and --kafka call
+    /// The number of entities that --endings purges, --growth and --shop store, or --brokers and --kafka call
     #[arg(long)]
     entities: Option<usize>,
     /// For how long --endings creates sessions, --shop goes on, or --dumps holds a snapshot
@@ -164,6 +164,8 @@ pub struct Settings {
     pub sessions_for: Duration,
     pub view_rows: u64,
     pub grown_carts: u64,
+    pub shop_entities: u64,
+    pub shop_requests_per_second: u32,
     pub shop_for: Duration,
     pub dump_for: Duration,
 }
@@ -182,7 +184,9 @@ const FULL: Settings = Settings {
     sessions_for: Duration::from_secs(600),
     view_rows: 1_000_000,
     grown_carts: 1_000_000,
-    shop_for: Duration::from_secs(3_600),
+    shop_entities: 100_000,
+    shop_requests_per_second: 200,
+    shop_for: Duration::from_secs(240),
     dump_for: Duration::from_secs(600),
 };
 
@@ -200,7 +204,9 @@ const QUICK: Settings = Settings {
     sessions_for: Duration::from_secs(30),
     view_rows: 100_000,
     grown_carts: 30_000,
-    shop_for: Duration::from_secs(12),
+    shop_entities: 10_000,
+    shop_requests_per_second: 20,
+    shop_for: Duration::from_secs(20),
     dump_for: Duration::from_secs(20),
 };
 
@@ -226,6 +232,8 @@ fn main() -> anyhow::Result<()> {
     settings.purged_entities = arguments.entities.unwrap_or(settings.purged_entities);
     settings.sessions_for = arguments.seconds.map_or(settings.sessions_for, Duration::from_secs);
     settings.grown_carts = arguments.entities.map_or(settings.grown_carts, |count| count as u64);
+    settings.shop_entities =
+        arguments.entities.map_or(settings.shop_entities, |count| count as u64);
     settings.dump_for = arguments.seconds.map_or(settings.dump_for, Duration::from_secs);
     settings.shop_for = arguments.seconds.map_or(settings.shop_for, Duration::from_secs);
     if arguments.brokers || arguments.kafka {
@@ -273,6 +281,7 @@ async fn measure(
         Arguments { peers: true, .. } => Some(("peers", peers::table(settings).await?)),
         Arguments { compute: true, .. } => Some(("compute", compute::table(settings).await?)),
         Arguments { sizing: true, .. } => Some(("sizing", sizing::table(settings).await?)),
+        Arguments { shop: true, .. } => Some(("shop", shop::table(settings).await?)),
         _ => None,
     };
     if let Some((_, table)) = &own_table {
@@ -287,7 +296,6 @@ async fn measure(
         Arguments { compilation: true, .. } => {
             (compilation::all(settings).await?, Some("compilation"))
         }
-        Arguments { shop: true, .. } => (shop::all(settings).await?, Some("shop")),
         Arguments { growth: true, .. } => (growth::all(settings).await?, Some("growth")),
         Arguments { dumps: true, .. } => (dumps::all(settings).await?, None),
         Arguments { nodes: true, .. } => (measures::all(settings).await?, Some("nodes")),

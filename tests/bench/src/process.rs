@@ -3,6 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Lets this process open as many connections as the system allows.
+pub fn raise_file_limit() -> anyhow::Result<()> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    Ok(setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?)
+}
 
 /// Resident memory in KiB.
 pub fn resident_kib(pid: u32) -> anyhow::Result<u64> {

@@ -7,7 +7,6 @@ use anyhow::{Context, bail};
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, SplitSink, SplitStream};
 use futures_util::{SinkExt, StreamExt, TryStreamExt};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use stead_tests::files;
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -36,8 +35,7 @@ struct RoomServer {
 }
 
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+    process::raise_file_limit()?;
     let source = |name| fs::read_to_string(files::source("tests/bench/peers/room").join(name));
     let project = files::script_project(&source("room.proto")?, &source("stead.mjs")?);
     let host = cluster::single_node(None, |options| options).await?;

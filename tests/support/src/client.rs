@@ -55,20 +55,20 @@ impl Client {
 
     /// Sends a request. Fails only if there is no response: the connection failed or was closed.
     pub async fn try_send(&self, request: Request<Full<Bytes>>) -> Result<Answer, String> {
-        let (mut parts, body) = request.into_parts();
-        for (name, value) in &self.headers {
-            parts.headers.insert(name, value.clone());
-        }
-        let request = Request::from_parts(parts, body);
-        let response = self.http.request(request).await.map_err(|error| format!("{error:?}"))?;
-        let (parts, body) = response.into_parts();
+        let (parts, body) = self.open(request).await?.into_parts();
         let body = body.collect().await.map_err(|error| format!("{error:?}"))?;
         let trailers = body.trailers().cloned().unwrap_or_default();
         Ok(Answer { status: parts.status, headers: parts.headers, trailers, body: body.to_bytes() })
     }
 
     /// Sends a request, and returns once the head of the answer has come.
-    pub async fn open(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+    pub async fn open(
+        &self,
+        mut request: Request<Full<Bytes>>,
+    ) -> Result<Response<Incoming>, String> {
+        for (name, value) in &self.headers {
+            request.headers_mut().insert(name, value.clone());
+        }
         self.http.request(request).await.map_err(|error| format!("{error:?}"))
     }
 

@@ -72,14 +72,23 @@ pub fn another_version(name: &str, version: u8) -> Vec<u8> {
 
 /// The same component after somebody has renamed something. Both names have the same length.
 pub fn renamed(name: &str, old: &str, new: &str) -> NamedTempFile {
+    replaced(&guest(name), old, new)
+}
+
+/// A module of today's SDKs that the newest release can load, because it does not ask for the times of events.
+pub fn for_release(module: &Path) -> NamedTempFile {
+    replaced(module, "event-times", "           ")
+}
+
+fn replaced(module: &Path, old: &str, new: &str) -> NamedTempFile {
     assert_eq!(old.len(), new.len(), "offsets would move");
-    let mut bytes = std::fs::read(guest(name)).expect("the component can be read");
+    let mut bytes = std::fs::read(module).expect("the component can be read");
     let mut found = 0;
     while let Some(at) = memchr::memmem::find(&bytes, old.as_bytes()) {
         bytes[at..at + old.len()].copy_from_slice(new.as_bytes());
         found += 1;
     }
-    assert!(found > 0, "{name} does not contain {old:?}");
+    assert!(found > 0, "{} does not contain {old:?}", module.display());
     let file = tempfile::Builder::new().suffix(".wasm").tempfile().expect("a file");
     std::fs::write(file.path(), bytes).expect("the component can be written");
     file

@@ -42,7 +42,8 @@ impl StreamedLines {
         tokio::time::timeout(time, self.read()).await.is_err()
     }
 
-    async fn read(&mut self) -> Option<String> {
+    /// The next line, however long it takes.
+    pub async fn read(&mut self) -> Option<String> {
         loop {
             if let Some((line, rest)) = self.text.split_once('\n') {
                 let (line, rest) = (line.to_owned(), rest.to_owned());
