@@ -1,5 +1,7 @@
 //! A cluster of the newest release is updated node by node, under load.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::path::Path;
 use std::sync::{Arc, RwLock};
 use std::time::{Duration, Instant};
@@ -18,20 +20,18 @@ use stead_tests::host::Options;
 use stead_tests::load::{Load, Outcome, try_once};
 use stead_tests::model::{EVENT_SOURCED, emit, forward};
 use stead_tests::rng::Rng;
-use stead_tests::{Client, cart, files};
+use stead_tests::tenants::{self, LiveOrders, WRITE_TOKEN};
+use stead_tests::{Answer, Client, cart, files};
 
 const NODES: usize = 3;
 /// Enough that each node owns some of their entities at each step.
 const USERS: usize = 24;
+const TENANTS: u64 = 12;
 const ERASED: usize = 8;
 const SECRET: &str = "5f1d7c0b9e3a48d2a6c4e8f0b1d3579bc2e4a6f8091b3d5f7e9c0a2b4d6f8a1c";
 const ISSUER: &str = "https://id.test";
 const AUDIENCE: &str = "shop";
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
-/// The release's schema lacks the partitions, so this asks the catalogue.
-const FILLED_PARTITIONS: &str = "SELECT count(*) FROM pg_class WHERE relname LIKE 'period_receipt__' AND pg_relation_size(oid) > 0";
-const USERS_IN_PARTITIONS: &str =
-    "SELECT count(DISTINCT id) FROM period_receipt WHERE id LIKE 'user-%'";
 
 /// A client with a token that was issued just now, as after a refresh.
 fn as_user(services: &Client, user: &str) -> Client {
@@ -102,6 +102,69 @@ async fn send(services: &Client, user: usize, step: usize) {
     }
 }
 
+/// Orders whose changes every node must show, whichever version has stored them or computed their rows.
+#[derive(Default)]
+struct ListedOrders {
+    /// Of each order.
+    events: u64,
+    /// By node and tenant. A list stays open for as long as its node runs.
+    live: BTreeMap<(usize, u64), LiveOrders>,
+}
+
+impl ListedOrders {
+    async fn step(&mut self, cluster: &Cluster) {
+        self.live.retain(|(node, _), _| cluster.is_up(*node));
+        let nodes = clients(cluster);
+        for (node, reader) in cluster.up().into_iter().zip(&nodes) {
+            for tenant in 0..TENANTS {
+                if let Entry::Vacant(place) = self.live.entry((node, tenant)) {
+                    place.insert(LiveOrders::open(reader, tenant).await).shows(self.events).await;
+                }
+            }
+        }
+        for list in ["plain", "fresh"] {
+            self.events += 1;
+            let orders = (0..TENANTS).map(|tenant| add_and_read(&nodes, tenant, list, self.events));
+            futures_util::future::join_all(orders).await;
+        }
+        for list in self.live.values_mut() {
+            list.shows(self.events).await;
+        }
+    }
+}
+
+/// The first response of each node must have the new event. Only the list `plain` gets the write token.
+async fn add_and_read(nodes: &[Client], tenant: u64, list: &str, events: u64) {
+    let writer = &nodes[tenant as usize % nodes.len()];
+    let body = tenants::addition(tenant, 1).to_string();
+    let key = format!("event-{events}");
+    let written = answered(writer, "POST", "/tenants.Orders/Add", Some(&key), &body).await;
+    let token = written.header(WRITE_TOKEN).expect("a token");
+    let path = format!("/tenants/{tenant}/{list}");
+    let reads = nodes.iter().map(async |node| {
+        let reader =
+            if list == "plain" { node.with_header(WRITE_TOKEN, token) } else { node.clone() };
+        let rows = answered(&reader, "GET", &path, None, "").await.json();
+        assert_eq!(tenants::events_in(&rows), events, "{}{path}", node.base());
+    });
+    futures_util::future::join_all(reads).await;
+}
+
+/// Repeats a request while shards move.
+async fn answered(
+    services: &Client,
+    method: &str,
+    path: &str,
+    key: Option<&str>,
+    body: &str,
+) -> Answer {
+    eventually(path, async || match try_once(services, method, path, key, body).await {
+        Outcome::Done(answer) => Ok(*answer),
+        Outcome::Refused(reason) | Outcome::Unknown(reason) => Err(reason),
+    })
+    .await
+}
+
 fn install(binary: &Path, at: &Path) {
     let _ = std::fs::remove_file(at);
     std::os::unix::fs::symlink(binary, at).expect("a link");
@@ -138,7 +201,7 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
         let added = cluster.try_add(|options| options.binary(&installed(node))).await;
         added.expect("a node of the release starts");
     }
-    for guest in GUESTS.into_iter().chain([cart::GUEST]) {
+    for guest in GUESTS.into_iter().chain([tenants::GUEST, cart::GUEST]) {
         cluster.host(0).deploy(guest).await;
     }
     for node in 0..NODES {
@@ -148,37 +211,31 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
     let functions = FunctionLoad::start(places.clone(), &mut rng).await;
     let carts = Load::start(clients(&cluster), &mut rng);
     let mut retried = Retried::default();
+    let mut listed = ListedOrders::default();
     retried.step(&cluster).await;
+    listed.step(&cluster).await;
 
     // The first node restarts twice, so that nodes of the release also take over what a new node has stored.
     for node in [0, 0, 1, 2] {
         carts.progress(100, PATIENCE).await;
         functions.progress(20, PATIENCE).await;
-        assert_eq!(cluster.number(FILLED_PARTITIONS), 0, "a node of the release cannot read them");
         cluster.terminate(node, PATIENCE).await;
         move_to(&places, clients(&cluster));
         retried.step(&cluster).await;
+        listed.step(&cluster).await;
         install(&files::binary(), &installed(node));
         cluster.restart(node).await;
         takes_part(&cluster, node).await;
-        becomes("the notice of older nodes", node < NODES - 1, async || {
-            cluster.host(node).findings("notice").await.contains(&"older_nodes:1".to_owned())
-        })
-        .await;
         move_to(&places, clients(&cluster));
         retried.step(&cluster).await;
+        listed.step(&cluster).await;
     }
     carts.progress(100, PATIENCE).await;
     functions.progress(20, PATIENCE).await;
-    // Keys from both sides of the switch to partitions hold, also for the next owners of their entities.
-    let start = Instant::now();
-    while cluster.number(USERS_IN_PARTITIONS) < USERS as i64 {
-        assert!(start.elapsed() < PATIENCE, "not all nodes write receipts to partitions");
-        retried.step(&cluster).await;
-    }
     cluster.terminate(1, PATIENCE).await;
     move_to(&places, clients(&cluster));
     retried.step(&cluster).await;
+    listed.step(&cluster).await;
     cluster.restart(1).await;
     takes_part(&cluster, 1).await;
     cluster.all_owned(PATIENCE).await;
@@ -190,8 +247,6 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
 }
 
 const VIEW: &str = "stead.tck.v1.ModelView";
-/// The store of a cluster of 0.2.0 whose last older node has only just left.
-const FORMAT_NOT_YET_SWITCHED: &str = "ALTER TABLE shard RENAME min_end TO next_off; UPDATE store_format SET serves_older_nodes = TRUE";
 
 /// Each user stores a value.
 async fn all_emit(cluster: &Cluster, value: &str) {
@@ -237,16 +292,13 @@ async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
     install(&release, &installed);
     let mut cluster = Setup::nodes(2).prepare();
     cluster.try_add(|options| options.binary(&installed)).await.expect("the release starts");
-    cluster.sql(FORMAT_NOT_YET_SWITCHED);
     for guest in ["tck-every-kind", cart::GUEST] {
         cluster.host(0).deploy(guest).await;
     }
     takes_part(&cluster, 0).await;
     let carts = Load::start(cluster.services(), &mut Rng::from_env());
     carts.progress(100, PATIENCE).await;
-    assert!(cluster.number("SELECT max(next_off) FROM shard") > 1);
     cluster.add().await;
-    assert_eq!(cluster.number("SELECT count(*) FROM store_format WHERE serves_older_nodes"), 0);
     takes_part(&cluster, 1).await;
     carts.progress(100, PATIENCE).await;
     carts.stop().await.check(cluster.host(0)).await;
@@ -288,12 +340,6 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
     assert_eq!(status.matches(&format!(" {version} ")).count(), 1, "{status}");
 
     both_erase(&cluster).await;
-
-    for guest in ["rooms", "matrices"] {
-        let module = files::guest(guest).display().to_string();
-        let refusal = cluster.host(1).stead(&["deploy", &module]).await.stderr;
-        assert!(refusal.contains("nodes-outdated"), "{refusal}");
-    }
 
     let old = format!("version <> '{version}'");
     let fence =
