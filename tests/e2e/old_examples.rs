@@ -87,6 +87,11 @@ async fn the_python_model_of_every_release_builds() {
     models_build("python").await;
 }
 
+#[tokio::test]
+async fn the_go_model_of_every_release_builds() {
+    models_build("go").await;
+}
+
 async fn models_build(language: &str) {
     let mut built = 0;
     for recording in recordings() {
@@ -104,6 +109,12 @@ async fn models_build(language: &str) {
         if language == "python" {
             build.env("VIRTUAL_ENV", files::python_environment());
             build.env("PYTHONPATH", files::source("guest-sdk/python/src"));
+        }
+        if language == "go" {
+            // Its go.mod names the SDK by a relative path.
+            let sdks = dir.path().join(release).join("guest-sdk");
+            std::os::unix::fs::symlink(files::source("guest-sdk"), sdks).expect("a link");
+            build.env("PATH", files::go_programs()).env_remove("GOROOT");
         }
         run(&mut build).await.ok();
         built += 1;

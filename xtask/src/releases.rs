@@ -7,6 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
+use crate::languages::go;
 use crate::tools::programs;
 use crate::{cargo, clients, steps, test, tools};
 
@@ -25,7 +26,7 @@ const MODELS: [&str; 4] = [
 ];
 
 /// The modules of a recording, if the release has them: name, folder and features.
-const GUESTS: [(&str, &str, Option<&str>); 14] = [
+const GUESTS: [(&str, &str, Option<&str>); 16] = [
     ("tck-every-kind", "examples/tck-model", Some("every-kind")),
     ("tck-every-kind", MODELS[0], Some("every-kind")),
     ("checkout", "examples/checkout", None),
@@ -40,6 +41,8 @@ const GUESTS: [(&str, &str, Option<&str>); 14] = [
     ("interop", SITE, None),
     ("sagas", "tests/guests/sagas", None),
     ("rates", "tests/guests/rates", None),
+    ("rooms", "tests/guests/rooms", None),
+    ("shopping-cart-go", "examples/go/shopping-cart", None),
 ];
 
 pub fn record(commit: &str) -> anyhow::Result<()> {
@@ -50,6 +53,7 @@ pub fn record(commit: &str) -> anyhow::Result<()> {
     programs::require(&[&programs::FAKETIME, &programs::POSTGRESQL, &programs::PYTHON])?;
     tools::ensure_toolchain()?;
     tools::nats::install(&tools::nats::CURRENT)?;
+    go::install()?;
     let binary = release.binary()?;
     let guests = steps::long("guests", "building its guests", "its guests are built", || {
         release.guests(&binary)
@@ -171,6 +175,7 @@ impl Release {
                 let mut build = Command::new(binary);
                 build.args(["build", folder, "--out"]).arg(&module);
                 build.args(features.iter().flat_map(|features| ["--features", features]));
+                go::prepare(&mut build);
                 tools::output(self.without_paths(build.current_dir(self.source()))?)?;
                 mask_registries(&module)?;
             }

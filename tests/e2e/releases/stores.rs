@@ -45,6 +45,7 @@ releases! {
     format_2: "ca77ce74",
     format_3: "69c1b509",
     format_4: "372af5cd",
+    format_5: "fc39f4f4",
 }
 
 #[test]
@@ -65,6 +66,17 @@ async fn the_oldest_neighbour_is_the_newest_release_with_its_level() {
     let (version, level): (String, i64) = node.fetch_one(&mut database).await.expect("its node");
     assert_eq!(version, OLDEST_NEIGHBOUR.version);
     assert_eq!(level, i64::from(OLDEST_NEIGHBOUR.level));
+}
+
+/// The recorded answers repeat commands with keys, which shows that these receipts are found.
+#[tokio::test]
+async fn format_5_has_receipts_in_partitions() {
+    let store =
+        Store::recorded(&files::source("tests/releases/fc39f4f4"), StoreKind::Postgres).await;
+    let mut database = PgConnection::connect(&store.location()).await.expect("a connection");
+    let count = sqlx::query_scalar("SELECT count(*) FROM period_receipt WHERE id = 'ada'");
+    let count: i64 = count.fetch_one(&mut database).await.expect("a number");
+    assert!(count > 0);
 }
 
 async fn opens(release: &str, kind: StoreKind) {

@@ -14,7 +14,7 @@ use stead_tests::releases::script::{send, wait_for};
 use stead_tests::releases::stores::{StoreKind, unpack};
 use stead_tests::releases::subjects::{
     GRANTED_ORIGIN, Subject, atomic, calendar, listing, log, lot, order_schedule, publish, remind,
-    schedule, workflows,
+    rooms, schedule, workflows,
 };
 use stead_tests::releases::{Build, open, recordings, surface};
 use stead_tests::together::words;
@@ -47,9 +47,7 @@ impl Recorded {
     async fn opens(&self, variables: &[(&str, &str)]) -> Site {
         let site = open(&self.folder, self.kind, variables).await;
         gives_the_answers(&site, &self.folder, self.kind).await;
-        let build =
-            Build { source: files::source(""), binary: files::binary(), guests: Vec::new() };
-        let present = surface::of_commands(&build, &site, self.subject.commands()).await;
+        let present = surface::of_commands(&todays_build(), &site, self.subject.commands()).await;
         let names = std::fs::read_to_string(self.folder.join(surface::FILE)).expect("its names");
         let missing: Vec<_> = names.lines().filter(|name| !present.contains(*name)).collect();
         assert!(missing.is_empty(), "show these fields again:\n{}", missing.join("\n"));
@@ -68,6 +66,10 @@ impl Recorded {
         broker.start_with("").await;
         Some(broker)
     }
+}
+
+fn todays_build() -> Build {
+    Build { source: files::source(""), binary: files::binary(), guests: Vec::new() }
 }
 
 #[tokio::test]
@@ -299,5 +301,53 @@ async fn a_recorded_rate_stays_used_up_until_a_deploy_raises_it() {
         let raised = files::renamed(rates::GUEST, "2/24h", "3/24h");
         provider.deploy(&site, raised.path()).await.ok();
         becomes("the requests", vec!["shop-2".to_owned()], async || provider.ids("shop")).await;
+    }
+}
+
+#[tokio::test]
+async fn a_recorded_connection_is_closed_and_feed_readers_and_a_bulk_run_go_on() {
+    for recorded in Recorded::all(Subject::Rooms) {
+        let site = recorded.opens(&[]).await;
+        // No command prompts the close.
+        becomes("the events", 2, async || site.events("room", rooms::JOINED).await.len()).await;
+        let room = send(&site, rooms::status(rooms::JOINED)).await;
+        assert_eq!(room, json!({"names": [], "lines": ["opened ada", "closed ada"]}));
+
+        let notes = site.services.post(rooms::DO, &json!({"room": rooms::POSITIONS})).await.ok();
+        for era in 0..2 {
+            let position = notes["lines"][era].as_str().expect("a position");
+            assert_eq!(next_note(&site, position).await, era as u64 + 1);
+        }
+
+        let folder = tempfile::tempdir().expect("a directory");
+        unpack(&recorded.folder.join(recorded.kind.bulk_file()), folder.path());
+        let report = rooms::bulk(&todays_build(), &site, folder.path(), &["--skip-failed"]).await;
+        assert!(report["succeeded"] == 1 && report["rejected"] == 1, "{report}");
+        // It would warn if the store's checkpoint did not confirm the first line.
+        assert!(!report["warnings"].to_string().contains("restore"), "{report}");
+        assert_eq!(send(&site, rooms::status(rooms::BULK)).await["lines"], json!(["once"]));
+    }
+}
+
+/// The number of the first event after this position of the feed that notes a position.
+async fn next_note(site: &Site, position: &str) -> u64 {
+    let mut feed = site.admin.lines(&format!("/v1/feed?from={position}"), &[]).await;
+    assert_eq!(feed.status, 200, "{position}");
+    loop {
+        let line = feed.next().await.expect("an event");
+        let Some(data) = line.strip_prefix("data: ") else { continue };
+        let event: Value = serde_json::from_str(data).expect("JSON");
+        if event["entityId"] == rooms::POSITIONS {
+            return number(&event["event"]["seq"]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_recorded_module_in_go_replays_its_events_and_stores_more() {
+    for recorded in Recorded::all(Subject::Go) {
+        let site = recorded.opens(&[]).await;
+        site.add("ada", "tea", 1).await.ok();
+        assert_eq!(site.cart("ada").await["tea"], 3);
     }
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::questions::ask;
 use super::stores::{Store, StoreKind, output, pack};
-use super::subjects::{Subject, atomic};
+use super::subjects::{Subject, atomic, rooms};
 use super::surface::{self, Surface};
 use super::{Build, script};
 use crate::endings::start;
@@ -31,8 +31,8 @@ struct Played {
     answers: String,
     /// The names that the running host has shown.
     names: Surface,
-    /// The packed stream that the host has read.
-    stream: Option<Vec<u8>>,
+    /// What other programs than the host have stored, packed, with the names of its files.
+    archives: Vec<(&'static str, Vec<u8>)>,
 }
 
 pub async fn record(build: &Build, recording: &Path) {
@@ -75,7 +75,7 @@ impl Played {
             (folder.join(kind.store_file()), self.store.packed()),
             (folder.join(kind.answers_file()), self.answers.clone().into_bytes()),
         ];
-        files.extend(self.stream.clone().map(|stream| (folder.join(kind.stream_file()), stream)));
+        files.extend(self.archives.iter().map(|(file, bytes)| (folder.join(file), bytes.clone())));
         files
     }
 }
@@ -110,7 +110,7 @@ async fn play(build: &Build, kind: StoreKind, clocks: Option<Clocks>) -> Played 
     script::under_way(&host).await;
     names.extend(surface::metrics(&host).await);
     stop(host, kind).await;
-    Played { store, answers, names, stream: None }
+    Played { store, answers, names, archives: Vec::new() }
 }
 
 async fn play_subject(build: &Build, kind: StoreKind, subject: Subject) -> Played {
@@ -120,9 +120,15 @@ async fn play_subject(build: &Build, kind: StoreKind, subject: Subject) -> Playe
     let mut broker = NatsServer::start(&["t.>"]).await.expect("nats-server is installed");
     let host = start(first.env("STEAD_BROKERS", &format!("nats://{}", broker.address))).await;
     subject.lasting(build, &host, &broker).await;
+    let mut archives = Vec::new();
+    if subject == Subject::Rooms {
+        archives.push((kind.bulk_file(), rooms::begin_bulk_run(build, &host).await));
+    }
     host.terminate(STOP_WITHIN).await;
     broker.kill().await;
-    let stream = (subject == Subject::Topics).then(|| pack(&broker.store(), &[NATS_CONSUMERS]));
+    if subject == Subject::Topics {
+        archives.push((kind.stream_file(), pack(&broker.store(), &[NATS_CONSUMERS])));
+    }
 
     let hooks = Hooks::default();
     let host = start(hooks.steer(recording_options(build, &store, second).await)).await;
@@ -130,10 +136,12 @@ async fn play_subject(build: &Build, kind: StoreKind, subject: Subject) -> Playe
     let names = surface::of_commands(build, &host, subject.commands()).await;
     if subject == Subject::Atomic {
         atomic::kill_after_a_commit(host, &store, &hooks).await;
+    } else if subject == Subject::Rooms {
+        rooms::kill_with_a_connection(host, &store).await;
     } else {
         stop(host, kind).await;
     }
-    Played { store, answers, names, stream }
+    Played { store, answers, names, archives }
 }
 
 async fn answers(host: &Host, requests: Vec<Value>) -> String {

@@ -39,6 +39,14 @@ impl StoreKind {
         }
     }
 
+    /// The file of a recording with the input and the progress of a bulk run on that store.
+    pub fn bulk_file(self) -> &'static str {
+        match self {
+            Self::Sqlite => "sqlite.bulk.tar.gz",
+            Self::Postgres => "postgres.bulk.tar.gz",
+        }
+    }
+
     /// The file of a recording with what the release answered from that store.
     pub fn answers_file(self) -> &'static str {
         match self {
@@ -95,6 +103,15 @@ impl Store {
     pub async fn move_clock(&self, offset: &str) {
         if self.url.is_some() {
             self.execute(crate::database_clock::moved_by(offset).into_bytes()).await;
+        }
+    }
+
+    /// Does what other nodes do with a dead one, so that no lease has to run out for whoever opens the store.
+    pub(super) async fn forget_nodes(&self) {
+        const FORGET: &str = "UPDATE node SET state = 'gone', incarnation = incarnation + 1; \
+            UPDATE shard SET owner = NULL, owner_inc = NULL, epoch = epoch + 1";
+        if self.url.is_some() {
+            self.execute(FORGET.into()).await;
         }
     }
 

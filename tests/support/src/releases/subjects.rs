@@ -2,12 +2,13 @@
 //! recording with the module's name.
 
 pub mod atomic;
+pub mod rooms;
 pub mod workflows;
 
 use serde_json::{Value, json};
 
 use super::Build;
-use super::questions::{get, post};
+use super::questions::{get, post, with_key};
 use super::script::{send, wait_for};
 use crate::endings::Of;
 use crate::eventually::becomes;
@@ -33,10 +34,13 @@ pub enum Subject {
     Site,
     Workflows,
     Rates,
+    /// A connection, the eras of the feed, and the checkpoints of a bulk run.
+    Rooms,
+    Go,
 }
 
 impl Subject {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::Endings,
         Self::Views,
         Self::Schedules,
@@ -46,6 +50,8 @@ impl Subject {
         Self::Site,
         Self::Workflows,
         Self::Rates,
+        Self::Rooms,
+        Self::Go,
     ];
 
     pub fn guest(self) -> &'static str {
@@ -59,6 +65,8 @@ impl Subject {
             Self::Site => "interop",
             Self::Workflows => "sagas",
             Self::Rates => "rates",
+            Self::Rooms => "rooms",
+            Self::Go => "shopping-cart-go",
         }
     }
 
@@ -70,7 +78,8 @@ impl Subject {
             Self::Schedules => &[("schedules list", ""), ("store usage", "")],
             Self::Grants => &[("revisions", ""), ("secret list", "")],
             Self::Atomic => &[("entity events", "list first-0")],
-            Self::Site | Self::Rates => &[("services", "")],
+            Self::Site | Self::Rates | Self::Go => &[("services", "")],
+            Self::Rooms => &[("entity get", "room bulk"), ("services", "")],
             Self::Workflows => &[("workflows list", ""), ("workflows show", "saga stuck")],
         }
     }
@@ -116,6 +125,10 @@ impl Subject {
             Self::Atomic => atomic::lasting(host).await,
             Self::Workflows => workflows::lasting(host).await,
             Self::Rates => use_up_a_rate(host, &provider).await,
+            Self::Rooms => rooms::note_feed_position(host).await,
+            Self::Go => {
+                send(host, add_tea_once()).await;
+            }
             Self::Grants | Self::Site => {}
         }
     }
@@ -135,6 +148,11 @@ impl Subject {
             Self::Site => Vec::new(),
             Self::Workflows => workflows::requests(),
             Self::Rates => vec![remind("ada")],
+            Self::Rooms => {
+                rooms::note_feed_position(host).await;
+                vec![rooms::status(rooms::BULK)]
+            }
+            Self::Go => vec![add_tea_once(), get("/carts/ada")],
         };
         requests.extend(["/v1/revisions", "/v1/services"].map(get));
         requests
@@ -305,4 +323,9 @@ async fn use_up_a_rate(host: &Host, provider: &Provider) {
     becomes("the requests", 2, async || provider.ids("").len()).await;
     becomes("the waiting calls", 1.0, async || host.metric("stead_limit_waiting").await).await;
     becomes("the effects in memory", 0.0, async || host.metric("stead_outbox_effects").await).await;
+}
+
+fn add_tea_once() -> Value {
+    let item = json!({"productId": "tea", "name": "Tea", "quantity": 2});
+    with_key("tea", post("/cart/ada/items/add", item))
 }

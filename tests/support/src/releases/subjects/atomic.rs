@@ -21,10 +21,6 @@ pub const BULK: &str = "bulk";
 
 const RUN: &str = "/v1/bulk-runs/7";
 
-/// What other nodes do with a dead one, so that no lease has to run out for whoever opens the store.
-const FORGET_NODE: &str = "UPDATE node SET state = 'gone', incarnation = incarnation + 1; \
-    UPDATE shard SET owner = NULL, owner_inc = NULL, epoch = epoch + 1";
-
 pub fn lists(name: &str) -> Vec<String> {
     (0..3).map(|number| format!("{name}-{number}")).collect()
 }
@@ -85,6 +81,6 @@ pub(in crate::releases) async fn kill_after_a_commit(host: Host, store: &Store, 
     assert!(!command.await.expect("the command ends"), "it has got a response");
     if let Some(dump) = store.dump() {
         assert!(String::from_utf8_lossy(&dump).contains("INSERT INTO public.pending "));
-        store.execute(FORGET_NODE.into()).await;
     }
+    store.forget_nodes().await;
 }
