@@ -134,7 +134,7 @@ impl Export<'_> {
             for stored in page.events.into_iter().filter(|stored| stored.seq <= loaded.seq) {
                 bytes += stored.event.size();
                 let stored = self.blank_event(stored)?;
-                folded.push(stored.event.clone());
+                folded.push(stored.clone());
                 events.push(event(&self.admin.registry.live(), Some(&self.service), stored));
             }
             if bytes > limits::EXPORTED_ENTITY_BYTES_MAX {
@@ -145,7 +145,7 @@ impl Export<'_> {
         }
         let named = self.named(address);
         // Made of the events as they are exported: pseudonyms have another order than the texts, for example.
-        let state = self.admin.entities.fold(&self.service, &named.id, &folded).await;
+        let state = self.admin.entities.fold(&self.service, &named.id, folded).await;
         let state = state.map_err(|status| Stop::LeaveOut(status.message))?;
         let snapshot = match loaded.snapshot {
             Some(snapshot) => Some(self.state(snapshot.seq, self.blank(snapshot.state)?)),

@@ -7,7 +7,8 @@ use stead_proto::workflow::v1::StepScheduled;
 use crate::errors::from_store;
 use crate::json::decoded_message;
 use crate::{Admin, limits};
-use stead_common::{Address, Message, Seq, Status};
+use stead_common::{Address, Seq, Status};
+use stead_registry::history;
 use stead_registry::kind::workflow;
 use stead_wasm::limits::WORKFLOW_EVENTS_PER_COMMAND_MAX;
 
@@ -61,7 +62,7 @@ impl Admin {
             }
             _ => None,
         };
-        let events: Vec<Message> = stored.into_iter().map(|stored| stored.event).collect();
+        let events: Vec<_> = stored.into_iter().map(history::timed).collect();
         let following = workflow::commands(&events).next().map_or(0, |command| command.len() - 1);
         Ok(step.map(|step| (step, seq.plus(following))))
     }

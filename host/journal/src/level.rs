@@ -19,7 +19,9 @@ macro_rules! gates {
 }
 
 // A line is `NAME = LEVEL,` with the next level. Levels are stored, so a number is never used again.
-gates! {}
+gates! {
+    EVENT_TIMES = 20,
+}
 
 /// A released version of the host, and the level with which its nodes register.
 #[derive(Clone, Copy, Debug)]

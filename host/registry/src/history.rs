@@ -18,6 +18,7 @@ use stead_proto::history::v1::{EventRange, Forked, Restored};
 use crate::limits::{REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS};
 use stead_common::{Address, EntityId, JournalName, Message, Seq};
 use stead_journal::{Beginning, EventPage, Journal, Snapshot, StoreError, StoredEvent};
+use stead_wasm::TimedEvent;
 
 const PACKAGE: &str = "stead.history.v1.";
 /// The type name of the tombstone with which a value entity deletes itself, and of all tombstones for consumers.
@@ -73,6 +74,11 @@ impl HostEvent {
             Self::Restored(Restored { events, .. }) | Self::Forked(Forked { events, .. }) => events,
         }
     }
+}
+
+/// A stored event as a guest gets it.
+pub fn timed(stored: StoredEvent) -> TimedEvent {
+    TimedEvent { at_ms: stored.at_ms, event: stored.event }
 }
 
 /// Whether an event is the host's own.

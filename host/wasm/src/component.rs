@@ -186,6 +186,10 @@ impl Component {
         self.inner.declared.is_some_and(|properties| properties.computes)
     }
 
+    pub fn declared_properties(&self) -> ModuleProperties {
+        self.inner.declared.unwrap_or_default()
+    }
+
     pub fn has_wasi(&self) -> bool {
         self.inner.info.imports_wasi
     }
@@ -323,6 +327,7 @@ impl Component {
         service: &str,
     ) -> Store<StoreData> {
         let mut store = store::new(engine, limits, service.into(), self.inner.long_calls.clone());
+        store.data_mut().properties = self.declared_properties();
         store.data_mut().memory.kept_bytes = self.footprint_bytes();
         store.data_mut().memory.begin_with(self.inner.memory.as_ref());
         if self.inner.info.imports_wasi {

@@ -14,6 +14,7 @@ use crate::bindings::entity::GuestInstance;
 use crate::component::Component;
 use crate::contract::{AnswerMetadata, Command, InstanceLimits, Outcome, Rejection};
 use crate::convert;
+use crate::event_time::{EventBatch, TimedEvent};
 use crate::failure::Failure;
 use crate::limits;
 use crate::shared::{Running, SharedInstance};
@@ -152,10 +153,10 @@ impl Instance {
         self.count_trail();
     }
 
-    fn extend_trail(&mut self, events: &[Message]) {
+    fn extend_trail(&mut self, extend: impl FnOnce(&mut Trail)) {
         self.trail.take_if(|trail| trail.is_full());
         if let Some(trail) = &mut self.trail {
-            trail.extend(events);
+            extend(trail);
         }
         self.count_trail();
     }
@@ -168,10 +169,10 @@ impl Instance {
     }
 
     /// Sets the clock and the random numbers for a part of a replay.
-    fn begin_replay(&mut self) {
+    fn begin_replay(&mut self, now_ms: u64) {
         self.seed = mix(self.seed);
         if let Some(claim) = &mut self.claim {
-            claim.store.data_mut().set_command(self.shared.now_ms(), self.seed);
+            claim.store.data_mut().set_command(now_ms, self.seed);
         }
     }
 
@@ -182,7 +183,7 @@ impl Instance {
         if self.trail.is_some() {
             self.set_trail(Some(Trail::from(Some(state.clone()))));
         }
-        self.begin_replay();
+        self.begin_replay(self.shared.now_ms());
         let state = convert::lower_message(state);
         let answer = self.call(limits::GUEST_HOSTCALL_BYTES_MAX, |guest, resource, store| {
             guest.call_restore(store, resource, state)
@@ -191,13 +192,29 @@ impl Instance {
     }
 
     /// Any number of events; the caller batches.
-    pub fn apply(&mut self, events: &[Message]) -> Result<(), Failure> {
+    pub fn apply(&mut self, events: &[TimedEvent]) -> Result<(), Failure> {
         if self.has_reserve() {
             return self.apply_with_reserve(events);
         }
-        self.extend_trail(events);
-        self.begin_replay();
-        let events: Vec<_> = events.iter().map(convert::lower_message).collect();
+        self.extend_trail(|trail| {
+            for timed in events {
+                trail.push(timed.at_ms, &timed.event);
+            }
+        });
+        let Some(claim) = &self.claim else { return Err(Failure::spent()) };
+        let properties = claim.store.data().properties;
+        let mut rest = events;
+        while !rest.is_empty() {
+            let (part, later) = rest.split_at(properties.events_in_call(rest));
+            self.apply_batch(&EventBatch::new(properties, part))?;
+            rest = later;
+        }
+        Ok(())
+    }
+
+    fn apply_batch(&mut self, batch: &EventBatch<'_>) -> Result<(), Failure> {
+        self.begin_replay(batch.clock_ms.unwrap_or(self.shared.now_ms()));
+        let events = batch.lower();
         let answer = self.call(limits::GUEST_HOSTCALL_BYTES_MAX, |guest, resource, store| {
             guest.call_apply(store, resource, &events)
         })?;
@@ -230,7 +247,11 @@ impl Instance {
         if let Ok(Ok(outcome)) = &handled
             && !outcome.events.is_empty()
         {
-            self.extend_trail(&outcome.events);
+            self.extend_trail(|trail| {
+                for event in &outcome.events {
+                    trail.push(command.now_ms, event);
+                }
+            });
         }
         self.check(handled)
     }
@@ -359,7 +380,7 @@ mod tests {
         let mut instance = component.instantiate("test.v1.Counter", "one", limits).expect("starts");
         let event = Message::new("test.v1.Event", &b"x"[..]);
         instance.restore(&Message::new("test.v1.Counter", &[40, 0, 0, 0][..])).expect("restores");
-        instance.apply(&[event.clone(), event]).expect("applies");
+        instance.apply(&TimedEvent::all_at(1, &[event.clone(), event])).expect("applies");
         let outcome = instance.handle(&command(b"payload")).expect("handles").expect("accepts");
         assert!(matches!(outcome.answer, Answer::Reply(reply) if reply == "payload"));
         assert_eq!(outcome.events, [Message::new("test.v1.Event", &b"payload"[..])]);
@@ -500,7 +521,10 @@ mod tests {
         let message = Message::new("a.B", &b""[..]);
         let refused = |what| Err(Failure::Refused { what, reason: "counter".into() });
         let mut instance = Guest::new().with("apply", refuse).instance();
-        assert_eq!(instance.apply(std::slice::from_ref(&message)), refused("events"));
+        assert_eq!(
+            instance.apply(&[TimedEvent { at_ms: 1, event: message.clone() }]),
+            refused("events")
+        );
         let mut instance = Guest::new().with("restore", refuse).instance();
         assert_eq!(instance.restore(&message), refused("state"));
     }

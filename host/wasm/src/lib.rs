@@ -24,6 +24,7 @@ mod data;
 mod deadline;
 pub mod engine;
 mod epoch_clock;
+mod event_time;
 pub mod failure;
 mod fetch;
 mod footprint;
@@ -74,6 +75,7 @@ pub use contract::{
     TaskGauges, Timer, TimerChange, Together,
 };
 pub use engine::{Engine, EngineConfig};
+pub use event_time::TimedEvent;
 pub use failure::{Failure, ModuleError};
 pub use granted::{Outside, SecretValues};
 pub use instance::Instance;
@@ -82,7 +84,7 @@ pub use pool::{Pool, PoolError, PoolPermit, Pooled, PooledInstance};
 pub use pool_budget::PoolBudget;
 pub use replicated::ReplicatedInstance;
 pub use resident::counts_touched_pages;
-pub use sdk::{lacks_announcements, needs_newer_host};
+pub use sdk::{lacks_announcements, lacks_event_times, needs_newer_host};
 pub use shared::SharedInstance;
 pub use slow_services::{CallStart, SlowServices, WorkerPermit};
 pub use tasks::announced::AnnouncedEffect;

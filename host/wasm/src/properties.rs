@@ -16,8 +16,10 @@ pub const SECTION: &str = "stead:properties";
 const STATE_CHECKS: &str = "state-checks";
 const GUARD_REGIONS: &str = "guard-regions";
 const COMPUTE: &str = "compute";
+const EVENT_TIMES: &str = "event-times";
+const EVENT_CLOCK: &str = "event-clock";
 
-/// The ways in which a module asks to be compiled and checked.
+/// The ways in which a module asks to be compiled, called and checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ModuleProperties {
     /// No compiler keeps a handler from changing the state, so twins compare the fields of its entities.
@@ -26,6 +28,10 @@ pub struct ModuleProperties {
     pub has_guard_regions: bool,
     /// It has only actions, which are never replayed, so its results may depend on the processor. It also gets guard regions.
     pub computes: bool,
+    /// Each list of events ends with a message that has their times.
+    pub has_event_times: bool,
+    /// The events of a call have one time, which the clocks of WASI show.
+    pub has_event_clock: bool,
 }
 
 impl ModuleProperties {
@@ -48,8 +54,13 @@ impl ModuleProperties {
         Self {
             has_state_checks: is_interpreted,
             has_guard_regions: is_interpreted,
-            computes: false,
+            ..Self::default()
         }
+    }
+
+    /// Whether `apply` and `update` may read the clock.
+    pub fn sees_event_time(self) -> bool {
+        self.has_event_times || self.has_event_clock
     }
 
     /// Declares these properties in a component.
@@ -64,6 +75,12 @@ impl ModuleProperties {
         if self.computes {
             words.push(COMPUTE);
         }
+        if self.has_event_times {
+            words.push(EVENT_TIMES);
+        }
+        if self.has_event_clock {
+            words.push(EVENT_CLOCK);
+        }
         append_section(component, SECTION, words.join(" ").as_bytes());
     }
 
@@ -73,6 +90,8 @@ impl ModuleProperties {
                 STATE_CHECKS => self.has_state_checks = true,
                 GUARD_REGIONS => self.has_guard_regions = true,
                 COMPUTE => self.computes = true,
+                EVENT_TIMES => self.has_event_times = true,
+                EVENT_CLOCK => self.has_event_clock = true,
                 _ => return Err(unknown(word)),
             }
         }
@@ -96,8 +115,8 @@ fn unknown(word: &str) -> ModuleError {
     let word = text::printable(word, limits::SDK_NAME_BYTES_MAX);
     ModuleError::Invalid {
         reason: format!(
-            "its section {SECTION} has the word `{word}`, but this host knows only {STATE_CHECKS}, {GUARD_REGIONS} \
-             and {COMPUTE}; correct the word, or update the host"
+            "its section {SECTION} has the word `{word}`, but this host knows only {STATE_CHECKS}, {GUARD_REGIONS}, \
+             {COMPUTE}, {EVENT_TIMES} and {EVENT_CLOCK}; correct the word, or update the host"
         ),
     }
 }

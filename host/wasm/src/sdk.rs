@@ -43,8 +43,17 @@ pub fn needs_newer_host(sdk: &str, does: &str) -> Option<String> {
 
 /// Whether it is one of our SDKs from before handlers announced their effects to the host.
 pub fn lacks_announcements(sdk: &str) -> bool {
+    is_before(sdk, "0.3.0")
+}
+
+/// Whether it is one of our SDKs that would take the times of events for an unknown event.
+pub fn lacks_event_times(sdk: &str) -> bool {
+    is_before(sdk, "0.4.0")
+}
+
+fn is_before(sdk: &str, release: &str) -> bool {
     let Some((name, version)) = sdk.split_once('/') else { return false };
-    name.starts_with(OURS) && numbers(version) < numbers("0.3.0")
+    name.starts_with(OURS) && numbers(version) < numbers(release)
 }
 
 /// Whether its programs are data in the memory of an interpreter.

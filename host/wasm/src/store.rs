@@ -19,6 +19,7 @@ use crate::limits;
 use crate::long_calls::LongCalls;
 use crate::memory::MemoryLimiter;
 use crate::output_buffer::OutputBuffer;
+use crate::properties::ModuleProperties;
 use crate::tasks::starter::CallStarter;
 use crate::tasks::table::Tasks;
 use crate::wasi::Wasi;
@@ -32,6 +33,8 @@ pub const HANDLES_BYTES: usize = HANDLES * 32;
 pub struct StoreData {
     pub memory: MemoryLimiter,
     pub clock: CallClock,
+    /// Those that the module declares.
+    pub properties: ModuleProperties,
     /// Only for components that import WASI: it costs more than the rest of the store.
     pub wasi: Option<Box<Wasi>>,
     /// Only for actions that may send requests by `wasi:http`.
@@ -71,6 +74,7 @@ pub fn new(
     let data = StoreData {
         memory: MemoryLimiter::new(limits.memory_bytes_max),
         clock: CallClock::new(limits.deadline, service, long_calls),
+        properties: ModuleProperties::default(),
         wasi: None,
         http: None,
         granted: None,
@@ -118,8 +122,8 @@ impl StoreData {
         }
     }
 
-    /// Sets the guest's clocks and random numbers for the next call. In a replay the time is 0
-    /// and the seed that of the entity, so that it always computes the same.
+    /// Sets the guest's clocks and random numbers for the next call. In a replay the seed is
+    /// that of the entity, so that it always computes the same.
     pub fn set_command(&mut self, now_ms: u64, seed: u64) {
         if let Some(wasi) = &mut self.wasi {
             wasi.set_command(now_ms, seed);

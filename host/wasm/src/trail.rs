@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::event_time::TimedEvent;
 use crate::limits;
 use stead_common::Message;
 
@@ -15,9 +16,17 @@ pub struct Trail {
     /// then have fields that a snapshot leaves out.
     pub is_shortened: bool,
     names: Vec<Arc<str>>,
-    /// The index of each event's type, and where its data end.
-    events: Vec<(u32, u32)>,
+    events: Vec<TrailEntry>,
     data: Vec<u8>,
+}
+
+#[derive(Clone, Copy)]
+struct TrailEntry {
+    at_ms: u64,
+    /// The index of the event's type.
+    name: u32,
+    /// Where its data end.
+    end: u32,
 }
 
 impl Trail {
@@ -30,16 +39,14 @@ impl Trail {
         Self { is_shortened: true, ..Self::from(Some(snapshot)) }
     }
 
-    pub(crate) fn extend(&mut self, events: &[Message]) {
-        for event in events {
-            let known = self.names.iter().position(|name| *name == event.type_name);
-            let name = known.unwrap_or_else(|| {
-                self.names.push(event.type_name.clone());
-                self.names.len() - 1
-            });
-            self.data.extend_from_slice(&event.data);
-            self.events.push((name as u32, self.data.len() as u32));
-        }
+    pub(crate) fn push(&mut self, at_ms: u64, event: &Message) {
+        let known = self.names.iter().position(|name| *name == event.type_name);
+        let name = known.unwrap_or_else(|| {
+            self.names.push(event.type_name.clone());
+            self.names.len() - 1
+        });
+        self.data.extend_from_slice(&event.data);
+        self.events.push(TrailEntry { at_ms, name: name as u32, end: self.data.len() as u32 });
     }
 
     pub fn base(&self) -> Option<&Message> {
@@ -50,11 +57,12 @@ impl Trail {
         self.events.len()
     }
 
-    pub fn events(&self) -> Vec<Message> {
+    pub fn events(&self) -> Vec<TimedEvent> {
         let (data, mut begin) = (Bytes::copy_from_slice(&self.data), 0);
-        let event = |&(name, end): &(u32, u32)| Message {
-            type_name: self.names[name as usize].clone(),
-            data: data.slice(std::mem::replace(&mut begin, end as usize)..end as usize),
+        let event = |&TrailEntry { at_ms, name, end }: &TrailEntry| {
+            let type_name = self.names[name as usize].clone();
+            let data = data.slice(std::mem::replace(&mut begin, end as usize)..end as usize);
+            TimedEvent { at_ms, event: Message { type_name, data } }
         };
         self.events.iter().map(event).collect()
     }
@@ -67,7 +75,7 @@ impl Trail {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.base_bytes() + self.data.capacity() + self.events.capacity() * size_of::<(u32, u32)>()
+        self.base_bytes() + self.data.capacity() + self.events.capacity() * size_of::<TrailEntry>()
     }
 
     fn base_bytes(&self) -> usize {
@@ -81,13 +89,15 @@ mod tests {
 
     #[test]
     fn gives_back_its_events_and_says_when_it_is_full() {
-        let events = [("a.A", "one"), ("a.B", ""), ("a.A", "three")]
-            .map(|(name, data)| Message::new(name, data));
+        let events = [(5, "a.A", "one"), (7, "a.B", ""), (6, "a.A", "three")]
+            .map(|(at_ms, name, data)| TimedEvent { at_ms, event: Message::new(name, data) });
         let mut trail = Trail::default();
-        trail.extend(&events);
+        for timed in &events {
+            trail.push(timed.at_ms, &timed.event);
+        }
         assert_eq!(trail.events(), events);
         assert!(!trail.is_full());
-        trail.extend(&[Message::new("a.A", vec![0; limits::TRAIL_BYTES_MAX])]);
+        trail.push(8, &Message::new("a.A", vec![0; limits::TRAIL_BYTES_MAX]));
         assert!(trail.is_full());
     }
 }

@@ -5,6 +5,7 @@ use crate::bindings::view;
 use crate::component::Component;
 use crate::contract::{InstanceLimits, StateChange};
 use crate::convert;
+use crate::event_time::{EventBatch, TimedEvent};
 use crate::failure::Failure;
 use crate::limits;
 use crate::pool::{Pool, PoolError, Pooled, PooledInstance};
@@ -29,13 +30,13 @@ impl Pooled for ViewInstance {
 impl ViewInstance {
     /// Computes how the events of an entity change its row. The inner error comes from the guest,
     /// if it does not understand an event: a text of at most 4 KiB. The instance can be used again
-    /// then.
+    /// then. The caller divides the events by [`events_in_call`](crate::properties::ModuleProperties::events_in_call).
     pub fn update(
         &mut self,
         service: &str,
         entity_id: &str,
         row: Option<&Message>,
-        events: &[Message],
+        events: &[TimedEvent],
     ) -> Result<Result<StateChange, String>, Failure> {
         self.update_at(clock::unix_ms(), service, entity_id, row, events)
     }
@@ -46,16 +47,17 @@ impl ViewInstance {
         service: &str,
         entity_id: &str,
         row: Option<&Message>,
-        events: &[Message],
+        events: &[TimedEvent],
     ) -> Result<Result<StateChange, String>, Failure> {
+        let batch = EventBatch::new(self.store.data().properties, events);
         if self.store.data().wasi.is_some() {
             let seed = seed_of(service, entity_id) ^ clock::unix_nanos() ^ now_ms.rotate_left(32);
-            self.store.data_mut().set_command(now_ms, seed);
+            self.store.data_mut().set_command(batch.clock_ms.unwrap_or(now_ms), seed);
         }
         if std::mem::replace(&mut self.spent, true) {
             return Err(Failure::spent());
         }
-        let events: Vec<_> = events.iter().map(convert::lower_message).collect();
+        let events = batch.lower();
         let row = row.map(convert::lower_message);
         let guest = &self.guest;
         let answer = store::call(&mut self.store, limits::ANSWER_BYTES_MAX, |store| {
@@ -77,7 +79,7 @@ impl Pool<ViewInstance> {
         deadline: Instant,
         entity_id: &str,
         row: Option<&Message>,
-        events: &[Message],
+        events: &[TimedEvent],
         printed: impl FnOnce(String),
     ) -> Result<Result<StateChange, String>, PoolError> {
         let (mut instance, permit) = self.take(deadline).await?;
@@ -90,13 +92,13 @@ impl Pool<ViewInstance> {
         Ok(update)
     }
 
-    /// The same with a clock that is far ahead, and without what it prints.
+    /// The same as if much later, and without what it prints.
     pub async fn update_later(
         &self,
         deadline: Instant,
         entity_id: &str,
         row: Option<&Message>,
-        events: &[Message],
+        events: &[TimedEvent],
     ) -> Result<Result<StateChange, String>, PoolError> {
         let (mut instance, permit) = self.take(deadline).await?;
         let later_ms = clock::unix_ms() + limits::TWIN_LATER_MS;

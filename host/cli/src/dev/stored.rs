@@ -15,7 +15,7 @@ use stead_registry::history;
 use stead_registry::kind::workflow;
 use stead_registry::verify_report::{UnreadableJournal, VerifyReport, by_reason};
 use stead_registry::{Kind, Service};
-use stead_wasm::{Engine, Failure, Instance, SharedInstance};
+use stead_wasm::{Engine, Failure, Instance, SharedInstance, TimedEvent};
 
 /// Loads entities with the code that was just deployed, and says what is wrong with it. False if it cannot read some.
 ///
@@ -57,13 +57,15 @@ pub async fn check(
         }
         let mut stored = stored(admin, service.kind, &entity).await?;
         // Only the host knows which events count.
-        if stored.iter().any(history::is_of_host) {
+        if stored.iter().any(|timed| history::is_of_host(&timed.event)) {
             continue;
         }
         let is_whole = stored.len() as u64 == entity.seq;
         if service.kind == Kind::Workflow {
             // New code never gets the earlier runs, and a first page may have only those.
-            let run = stored.iter().rposition(|it| &*it.type_name == "stead.workflow.v1.Started");
+            let run = stored
+                .iter()
+                .rposition(|timed| &*timed.event.type_name == "stead.workflow.v1.Started");
             let Some(run) = run.filter(|_| is_whole) else { continue };
             stored.drain(..run);
         }
@@ -115,23 +117,30 @@ async fn stored(
     admin: &mut AdminConnection,
     kind: Kind,
     entity: &api::EntitySummary,
-) -> Result<Vec<Message>, Failed> {
+) -> Result<Vec<TimedEvent>, Failed> {
     let (entity_type, id) = (entity.journal.clone(), entity.id.clone());
     if kind == Kind::Value {
         let request = api::GetStateRequest { entity_type, id, ..Default::default() };
         let state = admin.call(AdminApi::get_state, request).await?;
         let state = (!state.r#type.is_empty()).then(|| Message::new(&*state.r#type, state.data));
-        return Ok(state.into_iter().collect());
+        return Ok(TimedEvent::all_at(0, state.as_slice()));
     }
     let page_size = limits::LIST_PAGE_MAX as i32;
     let request =
         api::ListEventsRequest { entity_type, id, from: 0, page_size, show_deleted: false };
     let events = admin.call(AdminApi::list_events, request).await?.events;
-    Ok(events.into_iter().map(|event| Message::new(&*event.r#type, event.data)).collect())
+    Ok(events.into_iter().map(timed).collect())
+}
+
+fn timed(listed: api::Event) -> TimedEvent {
+    let time = listed.time.unwrap_or_default();
+    let at_ms =
+        time.seconds.saturating_mul(1_000).saturating_add(i64::from(time.nanos) / 1_000_000);
+    TimedEvent { at_ms: at_ms as u64, event: Message::new(&*listed.r#type, listed.data) }
 }
 
 /// Whether the state is the same both times.
-async fn fold_twice(service: &Service, id: &str, stored: &[Message]) -> Result<bool, Failure> {
+async fn fold_twice(service: &Service, id: &str, stored: &[TimedEvent]) -> Result<bool, Failure> {
     let component = &service.module.component;
     let shared = SharedInstance::start(component, service.name.as_str(), service.limits)?;
     let mut states = Vec::new();
@@ -149,10 +158,10 @@ async fn fold_twice(service: &Service, id: &str, stored: &[Message]) -> Result<b
 fn fold(
     kind: Kind,
     instance: &mut Instance,
-    stored: &[Message],
+    stored: &[TimedEvent],
 ) -> Result<Option<Message>, Failure> {
     match (kind, stored) {
-        (Kind::Value, [state]) => instance.restore(state)?,
+        (Kind::Value, [state]) => instance.restore(&state.event)?,
         (Kind::Value, _) => {}
         (Kind::Workflow, _) => workflow::commands(stored).try_for_each(|it| instance.apply(it))?,
         _ => instance.apply(stored)?,

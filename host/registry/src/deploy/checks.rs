@@ -157,9 +157,12 @@ async fn outdated_nodes(
     Ok(Some(Break::new(Rule::NodesOutdated, what)))
 }
 
-/// The level that nodes need for a module, and the reason. The oldest neighbour can load every module.
-fn newest_feature(_loaded: &LoadedModule) -> Option<(NodeLevel, &'static str)> {
-    None
+/// The level that nodes need for a module, and the reason.
+fn newest_feature(loaded: &LoadedModule) -> Option<(NodeLevel, &'static str)> {
+    let properties = loaded.module.component.declared_properties();
+    properties
+        .sees_event_time()
+        .then_some((NodeLevel::EVENT_TIMES, "or its SDK asks for the times of events"))
 }
 
 /// Earlier code lacks the methods and the values that were added since. That is what a rollback is for, so it is only

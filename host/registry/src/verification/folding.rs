@@ -14,7 +14,7 @@ use crate::verify_report::UnreadableJournal;
 use crate::{Kind, Service};
 use stead_common::{Address, Message, Seq};
 use stead_journal::Snapshot;
-use stead_wasm::{Failure, Instance};
+use stead_wasm::{Failure, Instance, TimedEvent};
 
 /// A journal and the code that has to read it.
 #[derive(Clone)]
@@ -28,7 +28,7 @@ pub enum Step {
     Begin(Candidate),
     /// The state of a value entity or of trimmed events, or the status of a workflow that has ended.
     Restore(Message),
-    Apply(Vec<Message>),
+    Apply(Vec<TimedEvent>),
     /// The events that were applied do not count.
     StartAgain,
     /// All events were applied. Those after this stored snapshot follow once more.
@@ -85,7 +85,7 @@ pub fn fold(mut steps: mpsc::Receiver<Step>, tally: Arc<FoldTally>, pace: FoldPa
 }
 
 /// Each command of a workflow has a deadline of its own, as when it ran.
-pub fn apply(kind: Kind, instance: &mut Instance, events: &[Message]) -> Result<(), Failure> {
+pub fn apply(kind: Kind, instance: &mut Instance, events: &[TimedEvent]) -> Result<(), Failure> {
     match kind {
         Kind::Workflow => {
             crate::kind::workflow::commands(events).try_for_each(|it| instance.apply(it))
@@ -107,7 +107,7 @@ impl Fold {
             Step::Restore(state) => self.run(1, |instance| instance.restore(&state)),
             Step::Apply(events) => {
                 self.last_type =
-                    events.last().map(|it| it.type_name.to_string()).unwrap_or_default();
+                    events.last().map(|last| last.event.type_name.to_string()).unwrap_or_default();
                 let Some(kind) = self.current.as_ref().map(|it| it.0.service.kind) else { return };
                 self.run(events.len() as u64, |instance| apply(kind, instance, &events));
             }

@@ -1,6 +1,6 @@
 //! Finds the event at which new code fails.
 
-use crate::history::{History, HistoryStep};
+use crate::history::{self, History, HistoryStep};
 use crate::kind::{value, workflow};
 use crate::limits::{LARGE_STATE_PART, REPLAY_BATCH_BYTES};
 use crate::verification::folding::apply;
@@ -9,7 +9,7 @@ use crate::verify_report::UnreadableJournal;
 use crate::{Kind, Service};
 use stead_common::{Address, Message};
 use stead_journal::{Journal, StoreError, StoredEvent};
-use stead_wasm::{Failure, Instance};
+use stead_wasm::{Failure, Instance, TimedEvent};
 
 /// Folds a journal again, in an instance of its own. None if the code can read it: a workflow that was terminated needs
 /// no events, for example.
@@ -55,7 +55,7 @@ pub async fn pinpoint(
     let (mut beginning, mut folded, mut state) = (history.clone(), 0, None);
     while let Some(step) = history.next().await? {
         if let HistoryStep::Events(events) = &step {
-            match apply(service.kind, &mut instance, &messages(events)) {
+            match apply(service.kind, &mut instance, &timed(events)) {
                 Ok(()) => {
                     folded += events.len();
                     continue;
@@ -123,11 +123,11 @@ async fn first_fault(
     while let Some(HistoryStep::Events(events)) = history.next().await? {
         let (known, new) = events.split_at(before.min(events.len()));
         before -= known.len();
-        if apply(service.kind, &mut instance, &messages(known)).is_err() {
+        if apply(service.kind, &mut instance, &timed(known)).is_err() {
             return Ok(None);
         }
         for stored in new {
-            if let Err(failure) = instance.apply(std::slice::from_ref(&stored.event)) {
+            if let Err(failure) = instance.apply(&[history::timed(stored.clone())]) {
                 return Ok(Some((stored.clone(), failure)));
             }
         }
@@ -149,7 +149,7 @@ async fn fault_after_snapshot(
     }
     let mut history = History::new(journal, address, snapshot.seq, stored.seq);
     while let Some(HistoryStep::Events(events)) = history.next().await? {
-        match apply(service.kind, &mut instance, &messages(&events)) {
+        match apply(service.kind, &mut instance, &timed(&events)) {
             Ok(()) => {}
             Err(Failure::Memory { .. }) => break,
             Err(_) if history.start_again().await? => break,
@@ -166,8 +166,8 @@ fn with_reserve(service: &Service, address: &Address) -> Result<Instance, Failur
     module.component.instantiate_with_reserve(name.as_str(), id, *limits, limits.for_verification())
 }
 
-fn messages(events: &[StoredEvent]) -> Vec<Message> {
-    events.iter().map(|stored| stored.event.clone()).collect()
+fn timed(events: &[StoredEvent]) -> Vec<TimedEvent> {
+    events.iter().cloned().map(history::timed).collect()
 }
 
 /// The code must be able to read its own snapshots, unless the state is too large: a node then replays the events.

@@ -10,7 +10,7 @@ use stead_proto::peer::v1::{FoldJournals, FoldedJournals};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::history::{History, HistoryStep};
+use crate::history::{self, History, HistoryStep};
 use crate::kind::{value, workflow};
 use crate::limits::{
     REPLAY_BATCH_BYTES, VERIFY_ASKED_MAX, VERIFY_BATCHES_QUEUED_MAX, VERIFY_NAMED_MAX,
@@ -365,7 +365,7 @@ async fn send(mut history: History<'_>, steps: &mpsc::Sender<Step>) -> Result<()
     while let Some(step) = history.next().await? {
         let step = match step {
             HistoryStep::Events(events) => {
-                Step::Apply(events.into_iter().map(|stored| stored.event).collect())
+                Step::Apply(events.into_iter().map(history::timed).collect())
             }
             HistoryStep::StartAgain(None) => Step::StartAgain,
             HistoryStep::StartAgain(Some(trimmed)) => {

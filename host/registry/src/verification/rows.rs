@@ -10,7 +10,7 @@ use crate::verification::same;
 use crate::verify_report::UnreadableJournal;
 use stead_common::{Address, Message, Seq, clock};
 use stead_journal::{Beginning, Journal, StoreError, StoredEvent};
-use stead_wasm::{Failure, PoolError, StateChange};
+use stead_wasm::{Failure, PoolError, StateChange, TimedEvent};
 
 /// How the row that new code computes for an entity relates to that of the old code.
 #[derive(Debug, PartialEq, Eq)]
@@ -30,15 +30,17 @@ pub async fn update(
     view: &Service,
     key: &str,
     row: Option<&Message>,
-    events: &[Message],
+    events: &[TimedEvent],
     printed: impl Fn(String),
 ) -> Result<Result<StateChange, String>, PoolError> {
     let Some(pool) = view.view_pool() else { return Ok(Err("the service is no view".into())) };
-    let is_deletion = |event: &Message| &*event.type_name == value::DELETED;
+    let is_deletion = |timed: &TimedEvent| &*timed.event.type_name == value::DELETED;
+    let properties = view.module.component.declared_properties();
     let mut change = StateChange::None;
     let mut rest = events;
     while let Some(first) = rest.first() {
-        let count = rest.iter().position(is_deletion).unwrap_or(rest.len()).max(1);
+        let count_max = properties.events_in_call(rest);
+        let count = rest[..count_max].iter().position(is_deletion).unwrap_or(count_max).max(1);
         let (part, later) = rest.split_at(count);
         rest = later;
         let now = match &change {
@@ -53,9 +55,10 @@ pub async fn update(
             && let Ok(Ok(second)) = Box::pin(pool.update_later(deadline, key, now, part)).await
             && let Some(what) = unsteady(view, now, first, &second)
         {
+            let clock = if properties.sees_event_time() { "" } else { "the clock, " };
             return Ok(Err(format!(
                 "the same events give another row the second time, which differs in {what}; update must \
-                 depend on neither the clock, random numbers nor a global"
+                 depend on neither {clock}random numbers nor a global"
             )));
         }
         match updated {
@@ -188,7 +191,7 @@ impl RowPair<'_> {
 
     /// False if the old code fails, and the reason if the new code does. Then nothing has changed.
     async fn step(&mut self, events: &[StoredEvent]) -> Result<Result<bool, String>, StoreError> {
-        let events: Vec<Message> = events.iter().map(|stored| stored.event.clone()).collect();
+        let events: Vec<_> = events.iter().cloned().map(history::timed).collect();
         let key = self.address.id.as_str();
         let old = match self.old {
             Some(old) => after(old, key, self.rows.0.as_ref(), &events).await?,
@@ -221,7 +224,7 @@ pub async fn agrees(
     new: &Service,
     key: &str,
     row: Option<&Message>,
-    events: &[Message],
+    events: &[TimedEvent],
     change: &StateChange,
 ) -> bool {
     let changed = match change {
@@ -251,7 +254,7 @@ async fn after(
     view: &Service,
     key: &str,
     row: Option<&Message>,
-    events: &[Message],
+    events: &[TimedEvent],
 ) -> Result<Result<Option<Message>, String>, StoreError> {
     tokio::task::yield_now().await;
     let kept = row.zip(view.view()).map(|(row, schema)| schema.without_appended(row));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use crate::history::{History, HistoryStep};
+use crate::history::{self, History, HistoryStep};
 use crate::kind::workflow::{is_listed, may_compensate, present_run, replayed_markers};
 use crate::limits::{LIST_PAGE_MAX, VERIFY_NAMED_MAX, VERIFY_NEWEST_MAX, VERIFY_PART_MAX};
 use crate::verification::candidates::VerifyScope;
@@ -11,7 +11,7 @@ use crate::verification::folding::apply;
 use crate::verification::ongoing::VerifyPurpose;
 use crate::verification::open_workflows::OpenWorkflows;
 use crate::{Allowed, Break, DeployError, Kind, Live, Registry, Rule, Service};
-use stead_common::{Address, Digest, Message, Seq};
+use stead_common::{Address, Digest, Seq};
 use stead_journal::{EntityFilter, Journal, StoreError};
 use stead_proto::workflow::v1::Markers;
 
@@ -264,7 +264,7 @@ async fn replay(
     while let Some(step) = history.next().await? {
         replayed = service.worker_permit().await.run(|| {
             let HistoryStep::Events(events) = step else { return service.instantiate(address) };
-            let events: Vec<Message> = events.into_iter().map(|stored| stored.event).collect();
+            let events: Vec<_> = events.into_iter().map(history::timed).collect();
             let mut instance = replayed?;
             apply(Kind::Workflow, &mut instance, &events).map(|()| instance)
         });

@@ -247,7 +247,6 @@ impl LockedEntity {
             return cannot("erase its entity; call another method");
         }
         *bytes += change.write.bytes() - change.write.snapshot.as_ref().map_or(0, |it| it.size());
-        write.at_ms = change.write.at_ms;
         write.absorb(change.write);
         self.synchronous.extend(change.synchronous);
         let dispatch = ConnectionDispatch::with_ending(change.dispatch, write);

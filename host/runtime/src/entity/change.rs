@@ -53,10 +53,20 @@ pub(crate) struct AtomicTurn {
 pub(crate) enum TurnRole {
     /// A command or a timer of the entity itself.
     Own,
-    /// A call that another entity's atomic command has named.
-    Participant,
+    /// A call that another entity's atomic command has named. All such calls of an entity have the time of their
+    /// joined write, because `apply` must see the time that is stored.
+    Participant { now_ms: u64 },
     /// A command of work that is older than the entity's erasure. Nobody commits its write, unless that erases again.
     BeforeErasure { erased_ms: u64 },
+}
+
+impl TurnRole {
+    pub(super) fn now_ms(self) -> u64 {
+        match self {
+            Self::Participant { now_ms } => now_ms,
+            Self::Own | Self::BeforeErasure { .. } => stead_common::clock::unix_ms(),
+        }
+    }
 }
 
 /// When the write of a turn goes to the journal. [`WriteTime::of`] decides it once, and later stages only follow.
@@ -120,7 +130,7 @@ impl WriteTime {
         sent_by: &SentBy,
         calendars: &mut KnownCalendars,
     ) -> Self {
-        if change.atomic.is_some() || role == TurnRole::Participant {
+        if change.atomic.is_some() || matches!(role, TurnRole::Participant { .. }) {
             return Self::Held(HeldFor::Atomic);
         }
         if change.write.is_deletion() {

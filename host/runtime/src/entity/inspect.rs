@@ -7,8 +7,9 @@ use crate::entity::load::{Home, LoadError};
 use crate::entity::twin;
 use crate::limits;
 use stead_common::{Address, Code, EntityId, Message, Seq, Status};
+use stead_journal::StoredEvent;
 use stead_registry::kind::value;
-use stead_registry::{Kind, Service};
+use stead_registry::{Kind, Service, history};
 use stead_wasm::{Failure, Instance};
 
 #[derive(Clone, Debug)]
@@ -87,11 +88,12 @@ impl Entities {
         &self,
         service: &Arc<Service>,
         id: &str,
-        events: &[Message],
+        events: Vec<StoredEvent>,
     ) -> Result<Option<Message>, Status> {
         if service.kind == Kind::Value {
-            return Ok(events.last().and_then(value::state).cloned());
+            return Ok(events.last().and_then(|last| value::state(&last.event)).cloned());
         }
+        let events: Vec<_> = events.into_iter().map(history::timed).collect();
         let address = Address::new(service.journal.clone(), id);
         let _permit = self.inner.loader.permit(&address).await;
         let mut instance = service.instantiate(&address).map_err(LoadError::from)?;

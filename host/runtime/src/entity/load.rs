@@ -18,7 +18,7 @@ use stead_registry::kind::ending::{self, Reason, VisibleEvents};
 use stead_registry::kind::{value, workflow};
 use stead_registry::output::OutputEntry;
 use stead_registry::{Kind, Service};
-use stead_wasm::{Failure, Instance};
+use stead_wasm::{Failure, Instance, TimedEvent};
 
 pub(crate) struct Loader {
     pub(super) journal: Journal,
@@ -212,8 +212,9 @@ impl Loader {
             {
                 let page =
                     self.journal.events(address, until, 1, limits::REPLAY_BATCH_BYTES).await?;
-                let last = page.events.into_iter().map(|stored| stored.event);
-                let last: Vec<_> = last.filter(workflow::is_terminated).collect();
+                let last = page.events.into_iter().map(history::timed);
+                let last: Vec<_> =
+                    last.filter(|timed| workflow::is_terminated(&timed.event)).collect();
                 if last.is_empty() {
                     return Err(failure.into());
                 }
@@ -337,7 +338,7 @@ impl Loader {
         service: &Service,
         address: &Address,
         loaded: &mut LoadedInstance,
-        events: &[Message],
+        events: &[TimedEvent],
     ) -> Result<(), Failure> {
         for command in workflow::commands(events) {
             if self.interrupted.lock().get(address).is_some_and(|token| token.strong_count() > 0) {
@@ -369,8 +370,7 @@ impl Loader {
                         let progress = loaded.life.workflow.get_or_insert_default();
                         events.iter().for_each(|it| progress.replayed(it.seq, it.at_ms, &it.event));
                     }
-                    let events: Vec<Message> =
-                        events.into_iter().map(|stored| stored.event).collect();
+                    let events: Vec<_> = events.into_iter().map(history::timed).collect();
                     let applied = match service.kind {
                         Kind::Workflow => {
                             Box::pin(self.apply_commands(service, address, loaded, &events)).await
@@ -478,7 +478,7 @@ impl LoadedInstance {
     pub(super) async fn apply(
         &mut self,
         service: &Service,
-        events: &[Message],
+        events: &[TimedEvent],
     ) -> Result<(), Failure> {
         if !self.instance.has_reserve() {
             return self.step(service, |instance| instance.apply(events)).await;

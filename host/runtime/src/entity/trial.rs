@@ -12,7 +12,7 @@ use crate::limits;
 use crate::request::Request;
 use stead_common::{Address, EntityId, Epoch, Fence, Message, ModuleSettings, Seq, Status, clock};
 use stead_journal::{CONNECTION_ROW, NewEffect, TimerUpdate};
-use stead_wasm::{Answer, Call, slips};
+use stead_wasm::{Answer, Call, TimedEvent, slips};
 
 /// The outcome of a command that was only tried.
 #[derive(Clone, Debug)]
@@ -66,7 +66,8 @@ impl Entities {
         let mut loaded = loader.load(service, &address, at, Home::Alone).await?;
         check_reached(loaded.seq, at)?;
         if !assumed.is_empty() {
-            loaded.apply(service, assumed).await.map_err(LoadError::Guest)?;
+            let assumed = TimedEvent::all_at(clock::unix_ms(), assumed);
+            loaded.apply(service, &assumed).await.map_err(LoadError::Guest)?;
         }
         let mut next_snapshot = clock::now() + limits::CALL_DEADLINE_MAX;
         let mut roster = self.stored_roster(request, &address).await?;

@@ -36,10 +36,6 @@ const PICTURE: &str = "stead.Picture";
 const AS_JSON: &[u8] = b"json";
 /// Snapshots are counted like the calls of a method with this name.
 const SNAPSHOT: &str = "stead.Snapshot";
-const RULE: &str = "only apply may change the state, and it must depend on neither the clock, \
-                    random numbers nor a global";
-const RULE_OF_GO: &str = "only apply may change the state, and it must depend on neither the clock, \
-                          random numbers, a global nor the order of a map";
 const RULE_OF_SNAPSHOTS: &str = "snapshot and restore must keep the whole state";
 const RULE_OF_VALUES: &str = "only what is passed to ctx.update is stored";
 const RULE_OF_GO_VALUES: &str = "only what is passed to ctx.Update is stored";
@@ -352,11 +348,25 @@ impl Twin<'_> {
         })
     }
 
-    fn rule(&self) -> &'static str {
+    fn rule(&self) -> String {
         if self.service.kind == Kind::Value {
-            return if self.is_go() { RULE_OF_GO_VALUES } else { RULE_OF_VALUES };
+            let rule = if self.is_go() { RULE_OF_GO_VALUES } else { RULE_OF_VALUES };
+            return rule.into();
         }
-        if self.is_go() { RULE_OF_GO } else { RULE }
+        let others = if self.is_go() {
+            "random numbers, a global nor the order of a map"
+        } else {
+            "random numbers nor a global"
+        };
+        if self.service.module.component.declared_properties().sees_event_time() {
+            format!(
+                "only apply may change the state or put the time into it, and it must depend on neither {others}"
+            )
+        } else {
+            format!(
+                "only apply may change the state, and it must depend on neither the clock, {others}"
+            )
+        }
     }
 
     fn has_state_checks(&self) -> bool {
@@ -383,7 +393,7 @@ impl Twin<'_> {
         self.record(|record| record.count_time(start, clock::now()));
     }
 
-    /// Outside of commands, its clock shows `now_ms`.
+    /// Outside of commands and events, its clock shows `now_ms`.
     fn fresh(&self, now_ms: u64) -> Result<SharedInstance, Failure> {
         let Service { module, name, limits, .. } = self.service;
         SharedInstance::start_at(&module.component, name.as_str(), *limits, now_ms)

@@ -17,7 +17,7 @@ use stead_registry::output::OutputEntry;
 use stead_registry::verification::rows;
 use stead_registry::{Service, ViewSchema};
 use stead_tables::{NewViewRow, RowWrite, StoredViewRow, ViewTable};
-use stead_wasm::{PoolError, StateChange};
+use stead_wasm::{PoolError, StateChange, TimedEvent};
 
 const HELD_BACK: &str =
     "new code gives another row, so the event waits until the old and the new code are compared";
@@ -117,7 +117,7 @@ impl Projection<'_> {
         // An event that fails does not matter any more if the deletion after it leaves no row.
         if let Some(deletion) = deletion.as_ref().filter(|it| !is_done && it.seq > result.next) {
             let mut after = FoldedRow { message: row.message.clone(), new: None, is_reset: true };
-            if self.update(key, &mut after, std::slice::from_ref(&deletion.event)).await.is_ok()
+            if self.update(key, &mut after, &[history::timed(deletion.clone())]).await.is_ok()
                 && after.message.is_none()
             {
                 (row, is_done) = (after, true);
@@ -161,8 +161,8 @@ impl Projection<'_> {
         row: &mut FoldedRow,
         events: Vec<StoredEvent>,
     ) -> Result<(), (Seq, usize, String)> {
-        let (seqs, events): (Vec<Seq>, Vec<Message>) =
-            events.into_iter().map(|it| (it.seq, it.event)).unzip();
+        let (seqs, events): (Vec<Seq>, Vec<TimedEvent>) =
+            events.into_iter().map(|stored| (stored.seq, history::timed(stored))).unzip();
         // Otherwise code could see what an earlier event has appended, but only if they come in one call.
         if events.len() > 1 && !self.view.appends() && self.update(key, row, &events).await.is_ok()
         {
@@ -200,7 +200,8 @@ impl Projection<'_> {
                 None => return Ok(row),
                 Some(HistoryStep::Events(events)) if skips => {
                     for stored in events {
-                        match self.update(address.id.as_str(), &mut row, &[stored.event]).await {
+                        let event = [history::timed(stored)];
+                        match self.update(address.id.as_str(), &mut row, &event).await {
                             Err(fault) if fault == HELD_BACK => return Err(fault),
                             _ => {}
                         }
@@ -224,7 +225,7 @@ impl Projection<'_> {
         &self,
         key: &str,
         row: &mut FoldedRow,
-        events: &[Message],
+        events: &[TimedEvent],
     ) -> Result<usize, String> {
         let entry = |text, crash| OutputEntry {
             service: self.service.name.to_arc(),

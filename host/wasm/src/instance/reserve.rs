@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use crate::component::Component;
 use crate::contract::{Command, InstanceLimits, Outcome, Rejection, StateChange};
+use crate::event_time::TimedEvent;
 use crate::failure::Failure;
 use crate::instance::Instance;
 use crate::limits;
@@ -139,12 +140,15 @@ impl Instance {
     }
 
     #[cold]
-    pub(super) fn apply_with_reserve(&mut self, events: &[Message]) -> Result<(), Failure> {
+    pub(super) fn apply_with_reserve(&mut self, events: &[TimedEvent]) -> Result<(), Failure> {
         self.with_reserve(|instance, reserve| {
-            for event in events {
+            for timed in events {
                 let bytes_before = instance.memory_bytes();
-                instance.apply(std::slice::from_ref(event))?;
-                reserve.note_growth(event, instance.memory_bytes().saturating_sub(bytes_before));
+                instance.apply(std::slice::from_ref(timed))?;
+                reserve.note_growth(
+                    &timed.event,
+                    instance.memory_bytes().saturating_sub(bytes_before),
+                );
             }
             Ok(())
         })

@@ -31,11 +31,13 @@ fn reply(module: Vec<u8>, payload: &'static [u8]) -> Vec<u8> {
 fn properties_are_read_as_they_were_written() {
     let plain = Guest::new().component();
     assert_eq!(ModuleProperties::declared(&plain), Ok(None));
-    for bits in 0..8 {
+    for bits in 0..32 {
         let properties = ModuleProperties {
             has_state_checks: bits & 1 != 0,
             has_guard_regions: bits & 2 != 0,
             computes: bits & 4 != 0,
+            has_event_times: bits & 8 != 0,
+            has_event_clock: bits & 16 != 0,
         };
         let mut module = plain.clone();
         properties.append_to(&mut module);

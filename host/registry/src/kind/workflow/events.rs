@@ -8,6 +8,7 @@ use crate::Live;
 use stead_common::Message;
 use stead_journal::{EntityWrite, StoredCall};
 use stead_proto::workflow::v1::{Retried, StepScheduled, Terminated};
+use stead_wasm::TimedEvent;
 
 /// Without the package. Empty for an event of anything else.
 pub(super) fn name(event: &Message) -> &str {
@@ -52,10 +53,10 @@ pub fn stops_steps(write: &EntityWrite) -> bool {
 
 /// Divides events so that each piece lets the code continue once. A replay then has the time and the memory that the
 /// commands had.
-pub fn commands(events: &[Message]) -> impl Iterator<Item = &[Message]> {
+pub fn commands(events: &[TimedEvent]) -> impl Iterator<Item = &[TimedEvent]> {
     events.chunk_by(|_, next| {
         matches!(
-            name(next),
+            name(&next.event),
             "StepScheduled"
                 | "TimerSet"
                 | "Committed"

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::sample::ShadowSample;
 use super::turn::{Handled, ShadowedTurn};
-use crate::history::{History, HistoryStep};
+use crate::history::{self, History, HistoryStep};
 use crate::kind::value;
 use crate::limits::{
     REPLAY_BATCH_BYTES, SHADOW_ENTITIES_MAX, SHADOW_EVENTS_WAIT_MAX, SHADOW_GATHERS_FOR,
@@ -18,7 +18,7 @@ use crate::limits::{
 use crate::verification::instances::Instances;
 use crate::verification::rest::{FoldPace, Rests};
 use crate::{DeployError, Kind};
-use stead_common::{Address, Message, Seq, clock};
+use stead_common::{Address, Seq, clock};
 use stead_journal::Journal;
 use stead_wasm::{Failure, Instance};
 
@@ -166,7 +166,7 @@ impl Worker {
         while let Some(step) = self.runtime.block_on(history.next()).ok()? {
             match step {
                 HistoryStep::Events(events) => {
-                    let events: Vec<Message> = events.into_iter().map(|it| it.event).collect();
+                    let events: Vec<_> = events.into_iter().map(history::timed).collect();
                     instance.apply(&events).ok()?;
                 }
                 HistoryStep::StartAgain(trimmed) => {

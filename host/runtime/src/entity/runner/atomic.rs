@@ -19,7 +19,7 @@ use stead_common::trace::Trace;
 use stead_common::{Fence, Status, clock};
 use stead_journal::{Commit, DueTimer, EffectId, EntityWrite};
 use stead_registry::Kind;
-use stead_wasm::{Answer, Failure};
+use stead_wasm::{Answer, Failure, TimedEvent};
 
 impl Runner {
     /// Runs a home's command as if it came from the mailbox: it may have a receipt by now, or its timer may be gone.
@@ -78,7 +78,8 @@ impl Runner {
                 continue;
             }
             let permit = request.service.worker_permit().await;
-            let result = permit.run(|| self.turn(guard, request, None, TurnRole::Participant));
+            let role = TurnRole::Participant { now_ms: unstored.at_ms };
+            let result = permit.run(|| self.turn(guard, request, None, role));
             if let Some(result) = result {
                 break (result, erased_ms);
             }
@@ -211,6 +212,6 @@ fn catch_up(live: &mut LiveInstance, unstored: &EntityWrite) -> Result<(), Failu
     (live.seq, live.life.is_new) = (unstored.head(), false);
     match live.service.kind {
         Kind::Value => live.instance.restore(newest),
-        _ => live.instance.apply(&unstored.events),
+        _ => live.instance.apply(&TimedEvent::all_at(unstored.at_ms, &unstored.events)),
     }
 }

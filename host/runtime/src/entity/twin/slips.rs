@@ -8,7 +8,7 @@ use stead_common::{EntityId, Message};
 use stead_registry::Kind;
 use stead_registry::key::KeyReader;
 use stead_wasm::connection_calls::ConnectionCall;
-use stead_wasm::{Answer, Instance, StateChange, TimerChange, Trail, slips, twins};
+use stead_wasm::{Answer, Instance, StateChange, TimedEvent, TimerChange, Trail, slips, twins};
 
 /// After a picture with this payload, a value entity in Python or Go prints its slips. The SDKs of earlier releases ignore it.
 const WATCH_SLIPS: &[u8] = b"watch-slips";
@@ -35,7 +35,8 @@ impl Twin<'_> {
                 self.change_of_value(handled.before, state)
             }
             StateChange::None if !outcome.events.is_empty() => {
-                self.change_by_events(handled.before, &outcome.events, &mut lines)
+                let events = TimedEvent::all_at(handled.command.now_ms, &outcome.events);
+                self.change_by_events(handled.before, &events, &mut lines)
             }
             StateChange::None | StateChange::Delete => None,
         };
@@ -107,7 +108,7 @@ impl Twin<'_> {
     fn change_by_events(
         &self,
         trail: &Trail,
-        events: &[Message],
+        events: &[TimedEvent],
         lines: &mut Vec<String>,
     ) -> Option<Change> {
         let mut twin = self.fold(&self.fresh(0).ok()?, trail).ok()?;
