@@ -11,8 +11,8 @@ import (
 )
 
 // Apply declares a type of event, and the method that changes the entity's state by it. The method runs when the
-// handler has returned, and again at each replay. It must depend only on the state and the event: not on the time,
-// random numbers, or the order of a map. It may keep the event.
+// handler has returned, and again at each replay. It must depend only on the state, the event and time.Now, which
+// shows the event's time: not on random numbers, or the order of a map. It may keep the event.
 func Apply[T any, E proto.Message](apply func(*T, E)) Option {
 	site := core.CallSite(0)
 	return func(f *core.Function) {
@@ -47,8 +47,8 @@ func Snapshots[T any, S proto.Message](snapshot func(*T) S, restore func(*T, S) 
 }
 
 // UpdateRow declares a type of event that a view reads, or the state of a value entity. The function gets nil if the
-// entity has no row, and returns nil to delete the row. It must depend only on its arguments. A field with
-// (stead.child_table) = APPEND is empty in the row that it gets.
+// entity has no row, and returns nil to delete the row. It must depend only on its arguments and on time.Now, which
+// shows the event's time. A field with (stead.child_table) = APPEND is empty in the row that it gets.
 func UpdateRow[Row, E proto.Message](update func(entityID string, row Row, event E) Row) Option {
 	site := core.CallSite(0)
 	return func(f *core.Function) {

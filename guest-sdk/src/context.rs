@@ -255,7 +255,7 @@ impl<E: 'static> Context<E> {
     }
 
     /// The time. It stands still during a command of an entity, and runs in an action once that has
-    /// waited for something. Put it into an event if the state needs it.
+    /// waited for something. The events of a command have its time.
     pub fn now(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_millis(self.now_ms())
     }

@@ -17,8 +17,8 @@ pub trait EventSourced: Default + 'static {
     /// Changes the state, as nothing else does: once when the event is new, and again at each
     /// replay.
     ///
-    /// MUST depend on nothing but the state and the event, and MUST accept every event that was
-    /// ever stored: reject commands in their handlers.
+    /// MUST depend on nothing but the state, the event and its [`event_time`](crate::event_time()), and MUST
+    /// accept every event that was ever stored: reject commands in their handlers.
     fn apply(&mut self, event: Self::Event);
 
     /// The state as a message, which saves the next activation from applying all events. None if

@@ -13,6 +13,7 @@ use crate::contract::bindings::exports::stead::function::{
 };
 use crate::contract::bindings::stead::function::types;
 use crate::descriptors;
+use crate::event_time::{self, EVENT_TIMES};
 use crate::instance::{Command, Entity};
 use crate::module::{EntityType, FunctionCode, HandleCall, HandleReplicated, Module, UpdateRow};
 use crate::output;
@@ -109,9 +110,14 @@ impl<M: Module + 'static> entity::GuestInstance for Instance<M> {
         self.entity.borrow_mut().restore(&state.into())
     }
 
-    fn apply(&self, events: Vec<types::Message>) -> Result<(), String> {
+    fn apply(&self, mut events: Vec<types::Message>) -> Result<(), String> {
         let mut entity = self.entity.borrow_mut();
-        events.iter().try_for_each(|event| entity.apply(&event.type_name, &event.data))
+        let times = events.pop_if(|last| last.type_name == EVENT_TIMES);
+        let times = times.map(|message| message.data).unwrap_or_default();
+        for (event, at_ms) in events.iter().zip(event_time::times(&times)) {
+            event_time::during(at_ms, || entity.apply(&event.type_name, &event.data))?;
+        }
+        Ok(())
     }
 
     fn handle(&self, command: types::Command) -> Result<types::Outcome, types::Rejection> {

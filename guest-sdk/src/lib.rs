@@ -27,6 +27,7 @@ mod descriptors;
 pub mod durable_stream;
 mod entity;
 mod event;
+mod event_time;
 mod host;
 mod http;
 mod instance;
@@ -66,6 +67,7 @@ pub use context::{Context, Outcome, Reply};
 pub use deletion::{Deletion, DeletionReason};
 pub use entity::EventSourced;
 pub use event::{Events, IntoEvents, NoEvents};
+pub use event_time::{event_time, event_time_ms};
 pub use http::{HttpRequest, HttpResponse, HttpStream, HttpUpload};
 pub use message::EncodedMessage;
 pub use module::EntityType;
@@ -223,6 +225,14 @@ macro_rules! __export_module {
         // An older host, which cannot run the module, finds out here why.
         #[unsafe(link_section = "stead:sdk")]
         pub static SDK: [u8; $crate::__private::SDK_BYTES.len()] = $crate::__private::SDK_BYTES;
+
+        // The linker joins the sections of one name, so each word stands between spaces.
+        #[unsafe(link_section = "stead:properties")]
+        pub static STEAD_EVENT_TIMES: [u8; 13] = *b" event-times ";
+
+        #[cfg(target_os = "wasi")]
+        #[unsafe(link_section = "stead:properties")]
+        pub static STEAD_EVENT_CLOCK: [u8; 13] = *b" event-clock ";
     };
 }
 

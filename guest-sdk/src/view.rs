@@ -4,6 +4,7 @@ use prost::Name;
 
 use crate::appended::AppendedElements;
 use crate::event::Events;
+use crate::event_time::{self, EVENT_TIMES};
 use crate::message::EncodedMessage;
 use crate::outcome::StateChange;
 
@@ -19,7 +20,8 @@ pub trait View: 'static {
 
     /// Computes an entity's row from the previous one, if there is one, and an event.
     ///
-    /// MUST depend on nothing else. A field with `(stead.child_table) = APPEND` is empty in `row`.
+    /// MUST depend on nothing else but the [`event_time`](crate::event_time()).
+    /// A field with `(stead.child_table) = APPEND` is empty in `row`.
     fn update(entity_id: &str, row: Option<Self::Row>, event: Self::Event) -> Change<Self::Row>;
 }
 
@@ -55,9 +57,13 @@ pub(crate) fn update<V: View>(
     let mut row = row.map(|row| row.decode::<V::Row>()).transpose()?;
     let mut changed = false;
     let mut elements = AppendedElements::new(appended);
-    for event in events {
+    let (times, events) = match events.split_last() {
+        Some((last, events)) if last.type_name == EVENT_TIMES => (&last.data[..], events),
+        _ => (&[][..], events),
+    };
+    for (event, at_ms) in events.iter().zip(event_time::times(times)) {
         let (had_row, mut was_deleted) = (row.is_some(), false);
-        V::Event::decode(&event.type_name, &event.data, &mut |event| {
+        let mut fold = |event| {
             elements.take_from(row.as_mut());
             match V::update(entity_id, row.clone(), event) {
                 Change::Keep => return,
@@ -65,7 +71,8 @@ pub(crate) fn update<V: View>(
                 Change::Delete => (row, was_deleted) = (None, true),
             }
             changed = true;
-        })?;
+        };
+        event_time::during(at_ms, || V::Event::decode(&event.type_name, &event.data, &mut fold))?;
         // The host would add the new elements to the old ones.
         if !appended.is_empty() && had_row && was_deleted && row.is_some() {
             return Err(format!(

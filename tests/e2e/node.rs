@@ -18,6 +18,7 @@ mod crash;
 mod deploy;
 pub mod durable_streams;
 pub mod edges;
+mod event_clock;
 mod examples;
 mod feed;
 pub mod guests;

@@ -202,7 +202,7 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
         added.expect("a node of the release starts");
     }
     for guest in GUESTS.into_iter().chain([tenants::GUEST, cart::GUEST]) {
-        cluster.host(0).deploy(guest).await;
+        cluster.host(0).deploy_file(for_release(guest).path()).await;
     }
     for node in 0..NODES {
         takes_part(&cluster, node).await;
@@ -293,7 +293,7 @@ async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
     let mut cluster = Setup::nodes(2).prepare();
     cluster.try_add(|options| options.binary(&installed)).await.expect("the release starts");
     for guest in ["tck-every-kind", cart::GUEST] {
-        cluster.host(0).deploy(guest).await;
+        cluster.host(0).deploy_file(for_release(guest).path()).await;
     }
     takes_part(&cluster, 0).await;
     let carts = Load::start(cluster.services(), &mut Rng::from_env());
@@ -306,7 +306,8 @@ async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
     rows_become(&cluster, "a").await;
 
     // Other code under the same version needs new rows, which each node computes for its own shards.
-    let changed = files::guest("tck-changed-view").display().to_string();
+    let module = for_release("tck-changed-view");
+    let changed = module.path().display().to_string();
     cluster.host(1).stead(&["deploy", &changed]).await.ok();
     all_emit(&cluster, "1").await;
     rows_become(&cluster, "A1").await;
@@ -331,7 +332,7 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
     let brief = |options: Options| options.env("STEAD_TEST_SMALL_LIMITS", "TOMBSTONE_KEPT");
     cluster.try_add(|options| brief(options).binary(&release)).await.expect("the release starts");
     for guest in ["tck-every-kind", cart::GUEST] {
-        cluster.host(0).deploy(guest).await;
+        cluster.host(0).deploy_file(for_release(guest).path()).await;
     }
     cluster.try_add(brief).await.expect("the node starts");
     takes_part(&cluster, 1).await;
@@ -340,6 +341,10 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
     assert_eq!(status.matches(&format!(" {version} ")).count(), 1, "{status}");
 
     both_erase(&cluster).await;
+
+    let with_event_times = files::guest(cart::GUEST).display().to_string();
+    let refusal = cluster.host(1).stead(&["deploy", &with_event_times]).await.stderr;
+    assert!(refusal.contains("nodes-outdated"), "{refusal}");
 
     let old = format!("version <> '{version}'");
     let fence =
@@ -356,4 +361,9 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
     let log = cluster.ended(0, PATIENCE).await;
     assert!(log.contains("uses features of level 255"), "{log}");
     assert_eq!(cluster.number(&members), 0);
+}
+
+/// The release refuses a module that asks for the times of events, which these tests do not read.
+fn for_release(guest: &str) -> tempfile::NamedTempFile {
+    files::renamed(guest, "event-times", "           ")
 }

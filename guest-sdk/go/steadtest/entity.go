@@ -2,7 +2,6 @@ package steadtest
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"testing"
 
@@ -16,7 +15,7 @@ const (
 	// A map with two keys has its other order in one range of eight, so this many replays miss it in 0.02 % of runs.
 	replays       = 64
 	fieldBytesMax = 16 << 20
-	determinism   = "use neither the order of a map, nor the time, random numbers or package-level variables"
+	determinism   = "use neither the order of a map, random numbers nor package-level variables"
 )
 
 // Entity tests an event-sourced, value or replicated entity. A test may set its fields Now, a time.Time, and Settings, a
@@ -160,10 +159,8 @@ func (e *Entity) compare(other *core.Entity, when, cure string) {
 	e.t.Helper()
 	live := e.live.Picture(fieldBytesMax).Fields()
 	second := other.Picture(fieldBytesMax).Fields()
-	for _, path := range append(slices.Sorted(maps.Keys(live)), slices.Sorted(maps.Keys(second))...) {
-		if live[path] != second[path] {
-			e.t.Fatalf("%s is %s, but %s %s; %s", path, cmp.Or(live[path], "absent"), cmp.Or(second[path], "absent"), when, cure)
-		}
+	if path, differs := firstDifference(live, second); differs {
+		e.t.Fatalf("%s is %s, but %s %s; %s", path, cmp.Or(live[path], "absent"), cmp.Or(second[path], "absent"), when, cure)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"stead"
 	"stead/internal/core"
+	"stead/internal/picture"
 )
 
 // View tests the rows of a view. Its queries need a host.
@@ -37,7 +38,7 @@ func (v *View) Given(entityID string, events ...proto.Message) *View {
 		if change != (core.Change{}) {
 			v.rows[entityID] = change.Update
 		}
-		if attempt > 0 && !proto.Equal(previous, v.Row(entityID)) {
+		if attempt > 0 && !areSameRows(previous, v.Row(entityID)) {
 			t.Fatalf("the same events give the rows {%v} and {%v}; %s", previous, v.Row(entityID), determinism)
 		}
 	}
@@ -58,4 +59,15 @@ func (v *View) HasRow(entityID string, want proto.Message) *View {
 	v.scenario.t.Helper()
 	compareMessages(v.scenario.t, "the rows of "+entityID, []proto.Message{v.Row(entityID)}, []proto.Message{want})
 	return v
+}
+
+func areSameRows(one, other proto.Message) bool {
+	if proto.Equal(one, other) {
+		return true
+	}
+	if one == nil || other == nil {
+		return false
+	}
+	_, differs := firstDifference(picture.Of(one, fieldBytesMax).Fields(), picture.Of(other, fieldBytesMax).Fields())
+	return !differs
 }

@@ -129,7 +129,7 @@ def test_a_scenario_shows_what_was_emitted_instead() -> None:
 def test_the_contract_gets_errors_for_what_is_unknown() -> None:
     entity = EventSourcedInstance(Text, "one")
     with pytest.raises(ValueError, match=r"test\.Unheard"):
-        entity.apply([Encoded("test.Unheard", b"")])
+        entity.apply([(Encoded("test.Unheard", b""), 0)])
     with pytest.raises(ValueError, match="snapshot"):
         entity.restore(Encoded("test.Note", b""))
     for method, payload, code in (("Remove", b"", Code.UNIMPLEMENTED), ("Add", b"\x0a\x05a", Code.INVALID_ARGUMENT)):

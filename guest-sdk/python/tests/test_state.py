@@ -78,18 +78,8 @@ def test_apply_gets_the_event_as_it_was_stored_at_emit() -> None:
     assert entity.state.seen == [(False,), (True, "a", "z")]
 
 
-@pytest.mark.parametrize(
-    "source",
-    [
-        date.today,
-        lambda: datetime.now(UTC).year,
-        lambda: random.random(),
-        uuid.uuid4,
-        lambda: time.time() // 1e4,
-        lambda: time.time() > 1,
-    ],
-)
-def test_a_state_from_the_clock_or_chance_is_named_and_a_log_line_is_fine(source: Any, capsys: Any) -> None:
+@pytest.mark.parametrize("source", [lambda: random.random(), uuid.uuid4])
+def test_a_state_by_chance_is_named_and_a_log_line_is_fine(source: Any, capsys: Any) -> None:
     with pytest.raises(AssertionError, match=r"seen\[0\] is"):
         measure(gauge(lambda *_: source()))
     measure(gauge(lambda *_: print(source())))
@@ -221,10 +211,23 @@ def test_gauss_keeps_no_number_for_the_next_call(monkeypatch: Any) -> None:
     assert [round(seeded.gauss(), 4) for _ in range(2)] == [1.2882, 1.4494]
 
 
-def test_a_row_from_the_clock_is_named() -> None:
+def test_apply_and_update_see_the_time_of_the_event() -> None:
+    class Years(View, service(), journal="gauge"):
+        def update(self, entity_id: str, row: Reading | None, event: Reading) -> Reading:
+            return Reading(value=datetime.now(UTC).year)
+
+    entity = gauge(lambda *_: time.time())
+    measure(entity)
+    measure(entity.at_ms(30).given(Reading()).at_ms(400))
+    assert entity.state.seen == [0, 0.03, 0.4]
+    assert fold_view(Years, "one", Reading()).value == 1970
+    assert date.today().year > 2020
+
+
+def test_a_row_by_chance_is_named() -> None:
     class Table(View, service(), journal="gauge"):
         def update(self, entity_id: str, row: Reading | None, event: Reading) -> Reading:
-            return Reading(value=date.today().year)
+            return Reading(value=random.random())
 
     with pytest.raises(AssertionError, match="another value"):
         fold_view(Table, "one", Reading())

@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::entity::EventSourced;
 use crate::event::Events;
+use crate::event_time;
 use crate::instance::{Command, Entity};
 use crate::message::EncodedMessage;
 use crate::outcome::Handled;
@@ -33,6 +34,7 @@ impl<E: EventSourced> Entity for EventSourcedInstance<E> {
 
     fn handle(&mut self, mut command: Command) -> Result<Handled, Rejection> {
         command.invocation.service = self.service;
+        let now_ms = command.invocation.now_ms;
         let mut ctx = Context::new(command.invocation);
         let reply = (self.dispatch)(&self.state, &mut ctx, &command.method, &command.payload)?;
         // From here on the command cannot be rejected: the events count.
@@ -40,7 +42,8 @@ impl<E: EventSourced> Entity for EventSourcedInstance<E> {
         let events = events::<E>(changes);
         // What is stored, as at a replay: -0.0 has become 0.0, for example.
         for event in &events {
-            if let Err(fault) = self.apply(&event.type_name, &event.data) {
+            let applied = event_time::during(now_ms, || self.apply(&event.type_name, &event.data));
+            if let Err(fault) = applied {
                 panic!("the entity cannot read the event that it has just emitted: {fault}");
             }
         }

@@ -15,6 +15,7 @@ use crate::connection::ConnectionHost;
 use crate::context::{Context, Invocation, Outcome};
 use crate::entity::EventSourced;
 use crate::event::{Events, IntoEvents};
+use crate::event_time;
 use crate::instance::event_sourced::events;
 use crate::lifetime::Ending;
 use crate::message::EncodedMessage;
@@ -26,9 +27,15 @@ use crate::service::{Handler, Service};
 pub struct Scenario<E> {
     invocation: Invocation,
     schedule: Schedule,
-    journal: Vec<EncodedMessage>,
+    journal: Vec<TimedEvent>,
     state: E,
     party: Party<E>,
+}
+
+#[derive(Clone)]
+struct TimedEvent {
+    at_ms: u64,
+    message: EncodedMessage,
 }
 
 impl<E: EventSourced> Scenario<E> {
@@ -45,11 +52,14 @@ impl<E: EventSourced> Scenario<E> {
     }
 
     /// Applies events that were stored earlier. They may be older ones that a function turns into new
-    /// ones.
+    /// ones. They have the scenario's present time.
     pub fn given<V: IntoEvents<E::Event>>(mut self, events: impl IntoIterator<Item = V>) -> Self {
         let first = self.journal.len();
+        let at_ms = self.invocation.now_ms;
         for event in events {
-            event.for_each(&mut |event: E::Event| self.journal.push(event.encode()));
+            event.for_each(&mut |event: E::Event| {
+                self.journal.push(TimedEvent { at_ms, message: event.encode() })
+            });
         }
         apply_own(&mut self.state, &self.journal[first..]);
         if self.journal.len() > first {
@@ -136,7 +146,7 @@ impl<E: EventSourced> Scenario<E> {
         state
     }
 
-    fn check_replay(&self, before: E, emitted: &[EncodedMessage]) {
+    fn check_replay(&self, before: E, emitted: &[TimedEvent]) {
         let live = encoded_snapshot(&self.state);
         assert_eq!(
             encoded_snapshot(&self.replayed_state()),
@@ -189,6 +199,8 @@ impl<E: EventSourced> Timed<E> for Scenario<E> {
         handle: impl FnOnce(&E, &mut Context<E>) -> Outcome<E, R>,
     ) -> (Handled, Result<Answer<R>, Rejection>) {
         let before = self.replayed_state();
+        let first = self.journal.len();
+        let at_ms = invocation.now_ms;
         let draft = ConnectionHost::of_command(&self.schedule.clients, &invocation.metadata);
         let mut ctx = Context::new(Invocation { connections: draft.clone(), ..invocation });
         let mut handled = Handled::default();
@@ -197,13 +209,14 @@ impl<E: EventSourced> Timed<E> for Scenario<E> {
             draft.check_limits()?;
             self.party.run(&finished, &self.invocation)?;
             handled = Handled { events: events::<E>(changes), ..finished };
-            apply_own(&mut self.state, &handled.events);
+            let emitted = handled.events.iter().cloned();
+            self.journal.extend(emitted.map(|message| TimedEvent { at_ms, message }));
+            apply_own(&mut self.state, &self.journal[first..]);
             let answer = reply.answer(&self.state);
             self.schedule.clients = draft.take_clients();
             Ok(answer)
         });
-        self.journal.extend_from_slice(&handled.events);
-        self.check_replay(before, &handled.events);
+        self.check_replay(before, &self.journal[first..]);
         if handled.lifetime.ending.is_some() {
             self.forget();
         }
@@ -246,14 +259,16 @@ impl<E: EventSourced, R: PartialEq + Debug> Then<Scenario<E>, R> {
     }
 }
 
-fn apply<E: EventSourced>(state: &mut E, event: &EncodedMessage) -> Result<(), String> {
-    E::Event::decode(&event.type_name, &event.data, |event| state.apply(event))
+fn apply<E: EventSourced>(state: &mut E, at_ms: u64, event: &EncodedMessage) -> Result<(), String> {
+    event_time::during(at_ms, || {
+        E::Event::decode(&event.type_name, &event.data, |event| state.apply(event))
+    })
 }
 
 /// Applies events that can be read, because this code has emitted or applied them before.
-fn apply_own<E: EventSourced>(state: &mut E, events: &[EncodedMessage]) {
+fn apply_own<E: EventSourced>(state: &mut E, events: &[TimedEvent]) {
     for event in events {
-        apply(state, event).expect("an event decodes after it was encoded");
+        apply(state, event.at_ms, &event.message).expect("an event decodes after it was encoded");
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::appended;
 use crate::event::Events;
+use crate::event_time;
 use crate::message::EncodedMessage;
 use crate::outcome::StateChange;
 use crate::service::Rows;
@@ -9,6 +10,7 @@ use crate::view::{View, update};
 use crate::{Deletion, DeletionReason};
 
 /// The row of an entity after these events, if there is one. An event after a deletion begins without a row.
+/// All events have the time 0.
 ///
 /// The host may pass on any number of events at a time. So the events are also applied one by one,
 /// and in two halves. A row with an `APPEND` child table needs [`fold_view_of`].
@@ -74,9 +76,9 @@ fn folded<V: View>(
     appended: &[u32],
 ) -> Option<EncodedMessage> {
     events.chunks(size.max(1)).fold(None, |row, events| {
-        match update::<V>(entity_id, row.clone(), events, appended)
-            .expect("events that the view knows")
-        {
+        let change =
+            event_time::during(0, || update::<V>(entity_id, row.clone(), events, appended));
+        match change.expect("events that the view knows") {
             StateChange::None => row,
             StateChange::Update(row) => Some(row),
             StateChange::Delete => None,

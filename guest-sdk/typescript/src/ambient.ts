@@ -47,6 +47,13 @@ export function within<T>(sources: Sources | undefined, run: () => T): T {
   }
 }
 
+/** Replaces only the clock, which `run` may set again. */
+export function withClock<T>(nowMs: number, run: (clock: { nowMs: number }) => T): T {
+  const random = current?.random?.bind(current);
+  const sources = random ? { nowMs, random } : { nowMs };
+  return within(sources, () => run(sources));
+}
+
 /** The engine and the test kit each say how the globals are made to follow. */
 export function installAmbientWith(how: typeof install): void {
   install = how;

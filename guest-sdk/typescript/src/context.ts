@@ -43,7 +43,7 @@ export abstract class CommandContext {
     return this.command_.id;
   }
 
-  /** The time. It stands still during a command of an entity, and runs in an action. Put it into an event if the state needs it. */
+  /** The time. It stands still during a command of an entity, and runs in an action. The events of a command have its time. */
   get now(): Date {
     return new Date(Number(this.command_.nowMs));
   }

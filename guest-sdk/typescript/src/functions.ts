@@ -250,7 +250,8 @@ export function view<
     /** Another version forces a rebuild; the host notices other changes by itself. 1 to 1000000000; the default is 1. */
     version?: number;
     /**
-     * Computes an entity's row from the previous one, if there is one, and an event; it must depend on nothing else. Returns
+     * Computes an entity's row from the previous one, if there is one, and an event; it must depend on nothing else
+     * but the clock, which shows the event's time. Returns
      * the row, or null to delete it, or nothing to keep it as it is. A field with `(stead.child_table) = APPEND` is empty in `row`.
      */
     update: (

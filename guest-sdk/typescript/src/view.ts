@@ -25,12 +25,21 @@ function warnOnce(text: string): void {
 }
 
 /** Folds events into a row. `update` sees its appended fields empty, and the result has all their elements. Throws a string if an event is unknown. */
-export function updateRow(type: ViewType, entityId: string, before: Message | null, events: readonly Message[], warn = warnOnce): StateChange {
+export function updateRow(
+  type: ViewType,
+  entityId: string,
+  before: Message | null,
+  events: readonly Message[],
+  beginEvent?: (index: number) => void,
+  warn = warnOnce,
+): StateChange {
   if (before && before.typeName !== type.row.$type) throw `the row is a ${type.row.$type}, not a ${before.typeName}`;
   let row: Uint8Array | null = before && before.data;
   let isChanged = false;
   const elements = type.appended.length > 0 ? new AppendedElements(type.row, type.appended) : undefined;
-  for (const message of events) {
+  for (let index = 0; index < events.length; index++) {
+    const message = events[index]!;
+    beginEvent?.(index);
     if (message.typeName === Deleted.$type && !type.events.has(Deleted.$type) && !type.older.has(Deleted.$type)) {
       row = null;
       isChanged = true;

@@ -58,8 +58,8 @@ test("a field that entities share is named", () => {
   expect(() => counter(({ n }) => n, undefined, []).when("add")).toThrow("seen[0] is shared with other entities");
 });
 
-test.each([() => new Date().getFullYear(), () => Date.now() > 1000, () => Math.random(), () => crypto.randomUUID()])(
-  "a state from the clock or by chance is found, and a line in the log is fine",
+test.each([() => Math.random(), () => crypto.randomUUID()])(
+  "a state by chance is found, and a line in the log is fine",
   (source) => {
     expect(() => counter(source).when("add")).toThrow("seen[0] is");
     const log = vi.spyOn(console, "log").mockImplementation(() => {});
@@ -187,9 +187,18 @@ test("what the constructor of a value entity has drawn outlasts a rejection", ()
   expect([one!.handlers.token === token, other!.handlers.token === token]).toEqual([true, false]);
 });
 
-test("a row from the clock is found", () => {
-  const table = view({ service: Counters, journal: "counter", events: [Count], row: Count, update: () => ({ n: new Date().getFullYear() }) });
+test("a row by chance is found", () => {
+  const table = view({ service: Counters, journal: "counter", events: [Count], row: Count, update: () => ({ n: Math.random() }) });
   expect(() => foldView(table, "one", Count({}))).toThrow("another n");
+});
+
+test("apply and update see the time of the event", () => {
+  const times = counter(() => Date.now());
+  times.when("add").and().at(30).given(Count({})).at(400).when("add");
+  expect(times.state.seen).toEqual([0, 30, 400]);
+  const update = () => ({ n: new Date().getUTCFullYear() });
+  const table = view({ service: Counters, journal: "counter", events: [Count], row: Count, update });
+  expect(foldView(table, "one", Count({})).n).toBe(1970);
 });
 
 test("advance fires the timers that become due", () => {

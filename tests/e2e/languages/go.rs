@@ -23,12 +23,9 @@ async fn count(host: &Host, id: &str, mistake: &str) -> Answer {
 async fn a_strict_host_names_the_field_that_a_replay_would_not_give() {
     let host = Options::default().argument("--strict").start().await;
     host.deploy(GUEST).await;
-    for (mistake, named) in [
-        ("handler", "count is 11, but 1"),
-        ("map", "order["),
-        ("small map", "after one replay"),
-        ("clock", "year is"),
-    ] {
+    for (mistake, named) in
+        [("handler", "count is 11, but 1"), ("map", "order["), ("small map", "after one replay")]
+    {
         let error = count(&host, "ada", mistake).await.text();
         assert!(error.contains(named), "{mistake}: {error}");
     }

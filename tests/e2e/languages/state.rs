@@ -52,8 +52,6 @@ async fn a_strict_host_names_the_field_and_stores_nothing() {
         ("handler", "n is 11, but 1"),
         ("private", r#"#own["a"] is 1, but absent"#),
         ("rejection", "n is 10, but 0"),
-        ("clock", "year is"),
-        ("past", "hasBegun is true, but false"),
         ("chance", "chance is"),
         ("leak", "seen[0] is shared"),
     ] {

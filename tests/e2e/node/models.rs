@@ -4,6 +4,7 @@
 mod actions;
 mod consumers;
 mod event_sourced;
+pub mod event_times;
 mod forwards;
 mod lifetimes;
 mod rows;

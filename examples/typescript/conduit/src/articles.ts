@@ -16,12 +16,12 @@ export class Article {
 
   publish(ctx: Context<Event>, draft: Draft) {
     if (this.author) throw problem(Code.AlreadyExists, "article", "exists");
-    ctx.emit(Written({ draft, author: ctx.caller, at: timestampOf(ctx.now) }));
+    ctx.emit(Written({ draft, author: ctx.caller }));
   }
 
   edit(ctx: Context<Event>, draft: Draft) {
     this.mustBelongTo(ctx.caller);
-    ctx.emit(Written({ draft, author: this.author, at: timestampOf(ctx.now) }));
+    ctx.emit(Written({ draft, author: this.author }));
   }
 
   remove(ctx: Context<Event>) {

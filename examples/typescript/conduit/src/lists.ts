@@ -1,4 +1,4 @@
-import { view } from "@stead/sdk";
+import { timestampOf, view } from "@stead/sdk";
 import { events } from "./articles.js";
 import { Favorite, FavoritesChange, Written } from "./gen/articles.js";
 import { Favorites, Follows, Profile, Profiles, Summaries, Summary } from "./gen/lists.js";
@@ -13,7 +13,11 @@ const summaries = view({
     if (event.$type === FavoritesChange.$type) return { ...row, favoritesCount: (row?.favoritesCount ?? 0) + event.by };
     if (event.$type !== Written.$type) return;
     const { title = row?.title, description = row?.description, tags } = event.draft!;
-    return { ...row, id, author: event.author, title, description, tags: tags?.names ?? row?.tags, createdAt: row?.createdAt ?? event.at, updatedAt: event.at };
+    // sample: times
+    const now = timestampOf(new Date());
+    const times = { createdAt: row?.createdAt ?? now, updatedAt: now };
+    // sample: end
+    return { ...row, id, author: event.author, title, description, tags: tags?.names ?? row?.tags, ...times };
   },
 });
 

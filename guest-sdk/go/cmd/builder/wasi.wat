@@ -32,6 +32,9 @@
   (global $idle_ns (mut i64) (i64.const 0))
   (global $wall_ns (mut i64) (i64.const 0))
   (global $last_command_ns (mut i64) (i64.const 0))
+  ;; The time of the event that is being applied. It is negative if there is none.
+  (global $event_ms (mut i64) (i64.const -1))
+  (global $has_read_event_time (mut i32) (i32.const 0))
   ;; Go's runtime does not start at 0.
   (global $monotonic_ns (mut i64) (i64.const 1))
 
@@ -49,7 +52,21 @@
           (i64.add (global.get $monotonic_ns) (i64.sub (global.get $wall_ns) (global.get $last_command_ns))))))
     (global.set $last_command_ns (global.get $wall_ns)))
 
+  (func (export "stead_show_event_time") (param $ms i64)
+    (global.set $event_ms (local.get $ms)))
+
   (func (export "clock_time_get") (param $is_monotonic i32) (param i64) (param $time i32) (result i32)
+    (if (i32.and (i32.eqz (local.get $is_monotonic)) (i64.ge_s (global.get $event_ms) (i64.const 0)))
+      (then
+        (global.set $has_read_event_time (i32.const 1))
+        (i64.store (local.get $time) (i64.mul (global.get $event_ms) (i64.const 1000000)))
+        (return (global.get $OK))))
+    ;; time.Now reads the monotonic clock next, and takes 0 for no reading. Sub and Before then compare the stored times.
+    (if (global.get $has_read_event_time)
+      (then
+        (global.set $has_read_event_time (i32.const 0))
+        (i64.store (local.get $time) (i64.const 0))
+        (return (global.get $OK))))
     (if (i32.eqz (global.get $is_held)) (then (call $read_clock)))
     (i64.store (local.get $time) (select (global.get $monotonic_ns) (global.get $wall_ns) (local.get $is_monotonic)))
     (global.get $OK))

@@ -53,12 +53,7 @@ func (e *Entity) Apply(events []Encoded) error {
 			event.Apply(e.Self, message)
 		}
 	}
-	for _, stored := range events {
-		if err := e.Function.read(stored, apply); err != nil {
-			return err
-		}
-	}
-	return nil
+	return eachAtItsTime(events, func(stored Encoded) error { return e.Function.read(stored, apply) })
 }
 
 // Snapshot returns nil if the entity has none.
@@ -105,6 +100,7 @@ func (e *Entity) Handle(turn *Turn) Outcome {
 		turn.refuseStragglers()
 		return Outcome{Rejection: rejection}
 	}
+	ShowEventTime(turn.NowMs)
 	// The events are decoded as at a replay, so the state shares no memory with the handler's messages.
 	if err := e.Apply(turn.Events); err != nil {
 		panic(err)

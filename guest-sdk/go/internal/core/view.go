@@ -23,10 +23,8 @@ func (f *Function) UpdateRow(id string, before *Encoded, events []Encoded) (Chan
 		}
 		fold.keep(row)
 	}
-	for _, stored := range events {
-		if err := fold.add(stored); err != nil {
-			return Change{}, err
-		}
+	if err := eachAtItsTime(events, fold.add); err != nil {
+		return Change{}, err
 	}
 	if !fold.exists {
 		return Change{Deletes: before != nil}, nil

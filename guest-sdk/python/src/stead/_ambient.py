@@ -18,7 +18,7 @@ from types import FrameType
 from typing import Any
 
 from stead import _uuids
-from stead._contract import Entry
+from stead._contract import Encoded, Entry
 from stead._random import MASK, split_mix
 
 #: Keeps these numbers apart from those of `ctx.random()` with the same seed.
@@ -57,6 +57,8 @@ class Ambient:
 
 
 current: Ambient | None = None
+#: The stored time of the event that `apply` or `update` has received. The clock shows it, whatever is `current`.
+event_ms: int | None = None
 #: A component counts the calls of its host. A generator without a seed of the user's gets a new one in each.
 call = 0
 #: The metadata of the present call, which has the settings.
@@ -111,7 +113,16 @@ def seed_of(*texts: str) -> int:
     return digest
 
 
+def take_times(events: list[Encoded]) -> list[int]:
+    """Takes the message `stead.EventTimes` from the end of the host's events."""
+    if not events or events[-1].type_name != "stead.EventTimes":
+        return [0] * len(events)
+    return memoryview(events.pop().data).cast("Q").tolist()
+
+
 def _now_ms() -> int | None:
+    if event_ms is not None:
+        return event_ms
     return None if current is None else current.now_ms
 
 

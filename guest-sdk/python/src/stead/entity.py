@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar, NoReturn
 
+from stead import _ambient
 from stead._contract import DELETED, UNCHANGED, Command, Encoded, Outcome
 from stead._handlers import async_method, missing_method, similar_name
 from stead._picture import PICTURE, picture_outcome
@@ -84,7 +85,8 @@ class EventSourced(Function):
         """Changes the state, as nothing else does: once when the event is new, and again at each replay. The type of
         `event` lists the events of the entity: `event: ItemAdded | ItemRemoved`.
 
-        It depends on nothing but the state and the event, and accepts every event that was ever stored.
+        It depends on nothing but the state, the event and the clock, which shows the event's time. It accepts
+        every event that was ever stored.
         """
         raise NotImplementedError(f"{type(self).__qualname__} has no method `apply`")
 
@@ -148,16 +150,21 @@ class EventSourcedInstance:
     def restore(self, state: Encoded) -> None:
         self.state.restore(read(snapshots_of(self.function), state, "the snapshot"))
 
-    def apply(self, events: list[Encoded]) -> None:
+    def apply(self, events: Iterable[tuple[Encoded, int]]) -> None:
+        """Each event comes with its time."""
         types = events_of(self.function)
         known, state = types.known, self.state
-        for event in events:
-            kind = known.get(event.type_name)
-            if kind is not None:
-                state.apply(decode(kind, event.data))
-                continue
-            for newer in types.read(event):
-                state.apply(newer)
+        try:
+            for event, at_ms in events:
+                _ambient.event_ms = at_ms
+                kind = known.get(event.type_name)
+                if kind is not None:
+                    state.apply(decode(kind, event.data))
+                    continue
+                for newer in types.read(event):
+                    state.apply(newer)
+        finally:
+            _ambient.event_ms = None
 
     def handle(self, command: Command) -> Outcome:
         method = self.function._methods.get(command.method)
@@ -171,10 +178,12 @@ class EventSourcedInstance:
         events = ctx._events
         ctx._is_closed = True
         try:
+            _ambient.event_ms = command.now_ms
             for event in events:
                 # What is stored, as at a replay: a float has lost digits, and a map its order.
                 kind = events_of(self.function).known.get(event.type_name) or self._refuse(event.type_name)
                 self.state.apply(decode(kind, event.data))
+            _ambient.event_ms = None
             # After a deletion the host drops this instance.
             change = DELETED if ctx._ending else UNCHANGED
             return Outcome(method.answer(reply), ctx._effects, events, change, ctx._timer_changes())
@@ -182,6 +191,8 @@ class EventSourcedInstance:
             if events:
                 raise method.rejected_late() from rejected
             raise
+        finally:
+            _ambient.event_ms = None
 
     def _refuse(self, type_name: str) -> NoReturn:
         name, kind = self.function.__qualname__, type_name.rpartition(".")[2]

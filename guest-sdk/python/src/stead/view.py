@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from typing import Any, ClassVar
 
-from stead import _contract
+from stead import _ambient, _contract
 from stead._contract import UNCHANGED, Encoded, StateChange, Updated
 from stead._handlers import async_method, missing_method, warn_of
 from stead.deleted import Deleted as Deleted
@@ -52,7 +52,9 @@ class View(Function):
 
     def update(self, entity_id: str, row: Any, event: Any, /) -> Any:
         """The entity's row after an event, given the previous one, or None if there is none. To return None deletes the
-        row. It depends on nothing else. The types of `row` and `event` say what the view stores and reads:
+        row. It depends on nothing else but the clock, which shows the event's time.
+
+        The types of `row` and `event` say what the view stores and reads:
         `row: HotItem | None`. A field with `(stead.child_table) = APPEND` is empty in `row`."""
         raise NotImplementedError(f"{type(self).__qualname__} has no method `update`")
 
@@ -94,23 +96,39 @@ def update(
     entity_id: str,
     row: Encoded | None,
     events: list[Encoded],
+    times: list[int],
     warn: Callable[[str], None] = _warn_once,
 ) -> StateChange:
     """What becomes of a row after some events. The view sees its appended fields empty, and the result has all their
     elements."""
+    try:
+        return _fold(function, entity_id, row, events, times, warn)
+    finally:
+        _ambient.event_ms = None
+
+
+def _fold(
+    function: type[View],
+    entity_id: str,
+    row: Encoded | None,
+    events: list[Encoded],
+    times: list[int],
+    warn: Callable[[str], None],
+) -> StateChange:
     view = function()
     message = None if row is None else read(rows_of(function), row, "the row")
     types = events_of(function)
     deleted = Deleted.__type_name__
     takes_deletions = deleted in types.known or deleted in types.older
 
-    def read_event(stored: Encoded) -> Iterable[Message | None]:
+    def read_event(stored: Encoded, at_ms: int) -> Iterable[Message | None]:
+        _ambient.event_ms = at_ms
         return [None] if stored.type_name == deleted and not takes_deletions else types.read(stored)
 
     is_computed = False
     appended: dict[str, list[Message]] = {name: [] for name in _appended_fields(function)}
     begun: tuple[int, bool] | None = None
-    for at, event in ((at, each) for at, stored in enumerate(events) for each in read_event(stored)):
+    for at, event in ((n, each) for n, stored in enumerate(events) for each in read_event(stored, times[n])):
         if begun is None or begun[0] != at:
             begun = at, message is not None
         if is_computed and message is not None:

@@ -11,7 +11,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
 use serde_json::Value;
 
-use super::{Scenario, apply, encoded_snapshot};
+use super::{Scenario, TimedEvent, apply, encoded_snapshot};
 use crate::entity::EventSourced;
 use crate::message::EncodedMessage;
 use crate::testing::text_file;
@@ -99,6 +99,7 @@ struct Fixture {
 /// An event, or a snapshot after this event.
 struct Numbered {
     seq: u64,
+    at_ms: u64,
     message: EncodedMessage,
 }
 
@@ -123,7 +124,12 @@ fn numbered(json: &Value) -> Result<Numbered, String> {
     let seq =
         json["seq"].as_u64().ok_or_else(|| format!("`seq` is {}, not a number", json["seq"]))?;
     let message = message(json).map_err(|fault| format!("event {seq}: {fault}"))?;
-    Ok(Numbered { seq, message })
+    let time: prost_types::Timestamp = match json["time"].as_str() {
+        Some(text) => text.parse().map_err(|error| format!("event {seq}: its `time`: {error}"))?,
+        None => prost_types::Timestamp::default(),
+    };
+    let at_ms = (time.seconds.max(0) as u64).saturating_mul(1_000) + time.nanos as u64 / 1_000_000;
+    Ok(Numbered { seq, at_ms, message })
 }
 
 fn message(json: &Value) -> Result<EncodedMessage, String> {
@@ -155,7 +161,7 @@ fn entity<E: EventSourced<Snapshot: Debug>>(
         }
     }
     // The host applies all events if the snapshot cannot be read.
-    if let Some(Numbered { seq, message }) = snapshot
+    if let Some(Numbered { seq, message, .. }) = snapshot
         && let Ok(restored) = restored::<E>(&message)
     {
         let after = &events[events.partition_point(|event| event.seq <= seq)..];
@@ -179,7 +185,10 @@ fn entity<E: EventSourced<Snapshot: Debug>>(
     }
 
     let mut scenario = Scenario::new(&id);
-    scenario.journal = events.into_iter().map(|event| event.message).collect();
+    scenario.journal = events
+        .into_iter()
+        .map(|event| TimedEvent { at_ms: event.at_ms, message: event.message })
+        .collect();
     scenario.state = whole;
     scenario.schedule.given();
     Ok(scenario)
@@ -194,8 +203,8 @@ fn restored<E: EventSourced>(snapshot: &EncodedMessage) -> Result<E, String> {
 
 /// Applies events, and names the one that cannot be read.
 fn fold<E: EventSourced>(mut state: E, events: &[Numbered]) -> Result<E, String> {
-    for Numbered { seq, message } in events {
-        caught(|| apply(&mut state, message))
+    for Numbered { seq, at_ms, message } in events {
+        caught(|| apply(&mut state, *at_ms, message))
             .map_err(|reason| format!("event {seq} ({}): {reason}", message.type_name))?;
     }
     Ok(state)

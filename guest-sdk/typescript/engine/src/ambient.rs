@@ -1,13 +1,14 @@
 //! The clock behind `Date` and `performance`, `Math.random`, and the bytes of `crypto.getRandomValues`.
 //!
-//! They follow the SDK's `Ambient` if one is in use, else the running command. The host is asked for the time of an
-//! action, and for all that has no command: constructors, replays and views.
+//! They follow the SDK's `Ambient` if one is in use, else the running command. In replays and views, the clock shows
+//! the time of the event. The host is asked for the rest, such as the time of an action.
 
 use std::cell::{Cell, RefCell};
 
 use chacha20::ChaCha20Rng;
 use chacha20::rand_core::{Rng, SeedableRng};
 
+use crate::bindings::stead::function::types::Message;
 use crate::command;
 use crate::convert::{FromJs, ToJs};
 use crate::js::{self, Js, Value, atom};
@@ -21,6 +22,10 @@ thread_local! {
     static RANDOM: Cell<Option<u64>> = const { Cell::new(Some(0)) };
     /// None until the running call needs bytes. It outlives no call, since the next may be another entity's.
     static BYTES: Cell<Option<Box<ChaCha20Rng>>> = const { Cell::new(None) };
+    /// The data of the last `stead.EventTimes`.
+    static EVENT_TIMES: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    /// The index of the event that is being applied.
+    static EVENT: Cell<Option<usize>> = const { Cell::new(None) };
     static HAS_HOST: Cell<bool> = const { Cell::new(false) };
     static IS_HOST_OLD: Cell<bool> = const { Cell::new(false) };
     static CLOCK_RUNS: Cell<bool> = const { Cell::new(false) };
@@ -42,7 +47,24 @@ unsafe extern "C" {
 pub fn begin_call() {
     RANDOM.set(None);
     BYTES.set(None);
+    EVENT.set(None);
     HAS_HOST.set(true);
+}
+
+/// Takes the message with their times from the end of the host's events.
+pub fn take_times(events: &mut Vec<Message>) {
+    let times = events.pop_if(|last| last.type_name == "stead.EventTimes");
+    EVENT_TIMES.set(times.map(|message| message.data).unwrap_or_default());
+}
+
+/// Outside a command, the clock now shows the time of this event.
+pub fn begin_event(index: usize) {
+    EVENT.set(Some(index));
+}
+
+fn event_ms() -> Option<u64> {
+    let index = EVENT.get()?;
+    EVENT_TIMES.with_borrow(|times| times.as_chunks().0.get(index).copied().map(u64::from_le_bytes))
 }
 
 /// An instance that has run an action runs nothing else.
@@ -60,7 +82,7 @@ fn sources() -> Option<Value> {
 
 /// `ctx.now`
 pub fn now_ms() -> u64 {
-    match command::read(|command| command.now_ms) {
+    match command::read(|command| command.now_ms).or_else(event_ms) {
         Some(now_ms) if !CLOCK_RUNS.get() => now_ms,
         _ if HAS_HOST.get() => {
             let mut time = [0; 2];

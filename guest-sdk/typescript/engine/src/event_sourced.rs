@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 
+use crate::ambient;
 use crate::bindings::stead::function::types::{Answer, Message, Outcome, StateChange};
 use crate::command;
 use crate::convert::{FromJs, ToJs};
@@ -54,7 +55,8 @@ impl EventSourced {
     }
 
     pub fn apply(&self, events: &[Message]) -> Js<()> {
-        for event in events {
+        for (index, event) in events.iter().enumerate() {
+            ambient::begin_event(index);
             let known = self.of_type.events.iter().find(|(_, it)| it.name == event.type_name);
             let decoded = known.and_then(|(name, schema)| {
                 Some((name, decode(schema, &event.data).map_err(Thrown::catch).ok()?))

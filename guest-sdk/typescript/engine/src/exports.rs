@@ -150,7 +150,8 @@ impl entity::GuestInstance for Entity {
         caught(None, &self.object, restore).map_err(refusal)
     }
 
-    fn apply(&self, events: Vec<Message>) -> Result<(), String> {
+    fn apply(&self, mut events: Vec<Message>) -> Result<(), String> {
+        ambient::take_times(&mut events);
         let apply = || match &self.event_sourced {
             Some(entity) => entity.apply(&events),
             None => self.object.invoke(atom!("apply"), &[events.to_js()?]).map(drop),
@@ -192,8 +193,9 @@ impl view::Guest for Engine {
         service: String,
         id: String,
         row: Option<Message>,
-        events: Vec<Message>,
+        mut events: Vec<Message>,
     ) -> Result<StateChange, String> {
+        ambient::take_times(&mut events);
         let update =
             || sdk(atom!("view"), &[service.to_js()?, id.to_js()?, row.to_js()?, events.to_js()?]);
         run(None, update).map_err(refusal)

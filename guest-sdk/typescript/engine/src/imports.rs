@@ -50,6 +50,7 @@ pub fn engine() -> Js<Value> {
         .with(Atom::new("takeUnhandled"), Value::function(|[]| take_unhandled())?)?
         .with(Atom::new("enterAsyncContext"), Value::function(js::enter_async_context)?)?
         .with(Atom::new("useAmbient"), Value::function(ambient::follow)?)?
+        .with(Atom::new("beginEvent"), Value::function(begin_event)?)?
         .with(Atom::new("entropy"), Value::function(ambient::entropy)?)?
         .with(Atom::new("randomBytes"), Value::function(ambient::random_bytes)?)?
         .with(Atom::new("privateFields"), Value::function(|[object]| object.private_fields())?)?
@@ -119,4 +120,9 @@ fn replicated_data() -> Js<Value> {
         votes(at: Place) => data::votes(&at);
         vote(at: Place, vote: bool) => data::vote(&at, vote);
     }
+}
+
+fn begin_event([index]: &[Value; 1]) -> Js<Value> {
+    ambient::begin_event(u32::from_js(index)? as usize);
+    Ok(Value::UNDEFINED)
 }

@@ -39,7 +39,7 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
   clearFree(contents, heapBase);
   const interfaces = unused.map((name) => `stead:function/${name}@${CONTRACT}`);
   const named = withSection(withSection(component, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk);
-  const noted = withSection(named, "stead:properties", "state-checks guard-regions");
+  const noted = withSection(named, "stead:properties", "state-checks guard-regions event-times");
   return { component: withMemory(noted, modules(noted)[0]!, contents), printed: printed.join("") };
 }
 

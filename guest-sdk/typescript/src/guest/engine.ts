@@ -27,6 +27,8 @@ export interface Engine extends Codec {
   /** Follows from the seed of the running command, or else from one of the host. */
   random(): number;
   useAmbient(sources: Sources | undefined): void;
+  /** Has the clock show the time of this one among the events that a view has received. */
+  beginEvent(index: number): void;
   /** What random bytes follow from now: the host's secret, what others can know, the `Sources` in use, or at the build nothing. */
   entropy(): "secret" | "public" | "sources" | "none";
   /** Only for the first two. */

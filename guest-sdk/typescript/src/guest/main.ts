@@ -60,7 +60,7 @@ export function serve(functions: Registered | readonly Registered[]): void {
       if (!handlers) actions.set(service, (handlers = new type.make()));
       return act(host, type, handlers, command);
     },
-    view: (service, id, row, events) => updateRow(byService.get(service)!.view!, id, row, events),
+    view: (service, id, row, events) => updateRow(byService.get(service)!.view!, id, row, events, engine.beginEvent),
     replicated: (service, id, command) => byService.get(service)!.replicated!.handle(id, command),
     watchSlips: printSlips,
     rejection: (error) => (error instanceof Rejection ? toRecord(error) : null),

@@ -13,7 +13,8 @@ import { type Entity, refusePromise, stored } from "./entity.js";
 export interface EventSourced<E, S> {
   /**
    * Changes the state, as nothing else does: once when the event is new, and again at each replay. It must depend on nothing
-   * but the state and the event, and must accept every event that was ever stored: reject commands in their handlers.
+   * but the state, the event and the clock, which shows the event's time. It must accept every event that was ever stored:
+   * reject commands in their handlers.
    */
   apply(event: E): void;
   /** The state as a message, which saves the next activation from applying all events. Undefined if that would not be faster. */

@@ -7,9 +7,9 @@ import type { Picture } from "../picture.js";
 /** In this many milliseconds every part of a date changes. */
 const LATER_MS = ((400 * 24 + 13) * 3600 + 1861) * 1000 + 7;
 
-export const ONLY_APPLY = "only apply may change the state, and it must depend on neither the clock, random numbers nor a global";
+export const ONLY_APPLY = "only apply may change the state or put the time into it, and it must depend on neither random numbers nor a global";
 
-/** A comparison with the clock may agree with the present at only one of these times. A host replays at the second. */
+/** A comparison with the clock may agree with the present at only one of these times. A host runs constructors at the second. */
 export function otherTimes(nowMs: number): number[] {
   return [Math.max(nowMs, Date.now()) + LATER_MS, 0];
 }

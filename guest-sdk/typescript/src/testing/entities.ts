@@ -15,6 +15,7 @@ import type { Init, MessageType, Method, Typed } from "../protobuf/types.js";
 import { Rejection } from "../rejection.js";
 import { type MayBeRejected, TestConnection } from "./connections.js";
 import { elsewhere, mustAgree, ONLY_APPLY, otherTimes } from "./determinism.js";
+import { storedAt, withEventTimes } from "./event-time.js";
 import { FakeHost, Invocation } from "./fakes.js";
 import { EntityOutcome, type Happened } from "./outcome.js";
 import { methodOf as calledBy } from "./calendar.js";
@@ -278,10 +279,10 @@ export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>>
     this.schedule.isGiven = journal.length > 0;
   }
 
-  /** Applies events that were stored earlier. They may be older ones, which become new ones. */
+  /** Applies events that were stored earlier. They may be older ones, which become new ones. They have the scenario's present time. */
   given(...events: Typed<object>[]): this {
     const [{ types }] = find(this.code, "event-sourced");
-    const encoded = events.map((event) => encode(types, event));
+    const encoded = storedAt(this.invocation.nowMs, events.map((event) => encode(types, event)));
     this.journal.push(...encoded);
     this.entity?.apply(encoded);
     this.schedule.isGiven ||= events.length > 0;
@@ -305,7 +306,7 @@ export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>>
     const before = this.entity.snapshot();
     const turn = this.run(this.entity, method, request);
     const { happened, handled } = turn;
-    const events = [...(handled?.events ?? [])];
+    const events = storedAt(happened.nowMs, handled?.events ?? []);
     this.journal.push(...events);
     mustAgree(unused, empty(), shared);
     const [live, liveFields] = [picture(this.entity), fields(this.entity.state)];
@@ -351,7 +352,7 @@ export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>>
   }
 
   private replayed(registered: Registered, snapshot: Message | null, events: Message[]): EventSourcedEntity {
-    const entity = this.created(registered) as EventSourcedEntity;
+    const entity = withEventTimes(this.created(registered) as EventSourcedEntity, this.invocation);
     if (snapshot) entity.restore(snapshot);
     entity.apply(events);
     return entity;

@@ -9,6 +9,7 @@ import { type Registered, registeredFor } from "../functions.js";
 import type { EventSourcedEntity } from "../instance/event-sourced.js";
 import { readText } from "../text-file.js";
 import { type Class, decode, picture, Scenario } from "./entities.js";
+import { type TimedEvent, withEventTimes } from "./event-time.js";
 
 interface Stored {
   type: string;
@@ -17,7 +18,7 @@ interface Stored {
 }
 
 /** An event, or a snapshot after this event. */
-type Numbered = Stored & { seq: number };
+type Numbered = Stored & { seq: number; time?: string | null };
 
 interface Fixture {
   journal: string;
@@ -80,7 +81,7 @@ function read(code: Class, { journal, id, events, snapshot, state }: Fixture, ot
   if (typeof journal !== "string" || typeof id !== "string" || !Array.isArray(events)) throw "it has no `journal`, `id` and `events`, so it is not a fixture";
   const registered = registeredFor(code).find(({ description }) => description.journalName === journal);
   if (!registered?.create) throw `it is from the journal ${journal}, which ${code.name} does not have`;
-  const create = () => registered.create!(id) as EventSourcedEntity;
+  const create = () => withEventTimes(registered.create!(id) as EventSourcedEntity, { nowMs: 0 });
   const restored = (snapshot: Message) => {
     const entity = create();
     entity.restore(snapshot);
@@ -103,7 +104,7 @@ function read(code: Class, { journal, id, events, snapshot, state }: Fixture, ot
   }
   const now = whole.snapshot();
   if (state && now && !otherStates) compare(registered, message(state), now);
-  return events.map(message);
+  return events.map(timed);
 }
 
 function compare({ types }: Registered, old: Message, now: Message): void {
@@ -117,12 +118,16 @@ function compare({ types }: Registered, old: Message, now: Message): void {
 function fold(entity: EventSourcedEntity, events: readonly Numbered[]): EventSourcedEntity {
   for (const event of events) {
     try {
-      entity.apply([message(event)]);
+      entity.apply([timed(event)]);
     } catch (error) {
       throw `event ${event.seq} (${event.type}): ${reason(error)}`;
     }
   }
   return entity;
+}
+
+function timed(event: Numbered): TimedEvent {
+  return { ...message(event), atMs: event.time ? Date.parse(event.time) : 0 };
 }
 
 function message({ type, data }: Stored): Message {

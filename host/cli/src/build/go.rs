@@ -41,8 +41,12 @@ pub async fn build(
     append_section(&mut component, "stead:sdk", sdk_name.as_bytes());
     // The linker keeps the client of net/http also in a program that only serves.
     append_section(&mut component, "stead:optional", b"stead:function/http@0.1.0");
-    let properties =
-        ModuleProperties { has_state_checks: true, has_guard_regions: true, computes: false };
+    let properties = ModuleProperties {
+        has_state_checks: true,
+        has_guard_regions: true,
+        has_event_times: !stead_wasm::lacks_event_times(sdk_name),
+        ..ModuleProperties::default()
+    };
     properties.append_to(&mut component);
     sdk::write(out, &component)?;
     script::add_comments(project, out)?;

@@ -37,8 +37,6 @@ class Counter {
 
   apply({ mistake }) {
     this.n += 1;
-    if (mistake === "clock") this.year = new Date().getFullYear();
-    if (mistake === "past") this.hasBegun = Date.now() > 1_000;
     if (mistake === "large") this.weights = new Float64Array(1_000_000).fill(1 / 3);
     if (mistake === "chance") this.chance = Math.random();
     if (mistake === "leak") this.seen.push(1);

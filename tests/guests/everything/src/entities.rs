@@ -111,11 +111,19 @@ pub enum Event {
     Marks(Marks),
 }
 
+/// After a wrong time, the entity does not load or its row stays behind, which the model finds.
+pub fn check_time(event: &Marks) {
+    if event.at_ms != 0 {
+        assert_eq!(stead_sdk::event_time_ms(), event.at_ms, "an event has the time of its command");
+    }
+}
+
 impl EventSourced for Page {
     type Event = Event;
     type Snapshot = Marks;
 
     fn apply(&mut self, Event::Marks(event): Event) {
+        check_time(&event);
         self.0.marks.extend([&event.marks, " "]);
         self.0.novelty += if is("newer") { event.novelty } else { 0 };
     }
@@ -132,7 +140,7 @@ impl EventSourced for Page {
 
 fn emit(ctx: &mut Context<Page>, marks: &str, novelty: u32) {
     for mark in marks.split_whitespace() {
-        ctx.emit(Marks { marks: mark.into(), novelty });
+        ctx.emit(Marks { marks: mark.into(), novelty, at_ms: ctx.now_ms() });
     }
 }
 
@@ -243,7 +251,10 @@ impl Value for Note {
 impl Note {
     fn take(&self, ctx: &mut Context<Self>, command: &Command, own: Own) -> Outcome<Self, Found> {
         if !command.marks.is_empty() {
-            ctx.update(Marks { marks: format!("{}{} ", self.0.marks, command.marks), novelty: 0 });
+            ctx.update(Marks {
+                marks: format!("{}{} ", self.0.marks, command.marks),
+                ..Marks::default()
+            });
         }
         obey(ctx, command, &self.0, own)
     }

@@ -25,7 +25,7 @@ impl EventSourced for Member {
 
 impl Members for Member {
     fn enrol(&self, ctx: &mut Context<Self>, token: Token) -> Outcome<Self, Found> {
-        ctx.emit(Marks { marks: token.token, novelty: 0 });
+        ctx.emit(Marks { marks: token.token, novelty: 0, at_ms: ctx.now_ms() });
         ctx.reply(Found::default())
     }
 

@@ -6,7 +6,7 @@ use stead_sdk::{Call, Code, Rejection, View, reject};
 
 use crate::api::{Added, Key, SinksClient};
 use crate::api::{Found, LateReader, Marks, Paced, Readers, Row, Target, TargetClient, Token};
-use crate::entities::{Event, put};
+use crate::entities::{Event, check_time, put};
 
 fn last(event: &Marks) -> &str {
     event.marks.split_whitespace().next_back().unwrap_or_default()
@@ -169,6 +169,7 @@ impl View for Fold {
 
     fn update(_: &str, row: Option<Row>, Event::Marks(event): Event) -> Change<Row> {
         assert!(!last(&event).ends_with("poison"), "the view takes no poison");
+        check_time(&event);
         let folded = format!("{}{} ", row.unwrap_or_default().folded, last(&event));
         Change::Update(Row { folded, newest: event.marks, is_deleted: false })
     }

@@ -27,7 +27,6 @@ func init() { slog.Info("printed in init") }
 type Careless struct {
 	count int
 	order []int
-	year  int
 }
 
 func (c *Careless) handle(ctx *stead.Context, note *extras.Note) (*extras.Note, error) {
@@ -58,8 +57,6 @@ func (c *Careless) handle(ctx *stead.Context, note *extras.Note) (*extras.Note, 
 func (c *Careless) counted(note *extras.Note) {
 	c.count++
 	switch note.Text {
-	case "clock":
-		c.year = time.Now().Year()
 	case "small map":
 		for key := range map[int]bool{1: true, 2: true, 3: true} {
 			c.order = append(c.order, key)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
@@ -92,7 +93,19 @@ func (t *Text) follow(ctx *stead.Context, request *tck.Request, ofTimers method)
 	return nil, ctx.Forward(callOfTwo(forward.Id, actions, forward.ThroughAnAction))
 }
 
-func (t *Text) persisted(event *tck.Persisted) { t.text += event.Value }
+func (t *Text) persisted(event *tck.Persisted) { t.text += stamped(event.Value) }
+
+// The value "now" stands for the time of its event.
+func stamped(value string) string {
+	if value != "now" {
+		return value
+	}
+	now := time.Now()
+	if now != now.Round(0) {
+		panic("the time has a monotonic reading, so its distance to another would differ in a replay")
+	}
+	return fmt.Sprint(now.UnixMilli(), " ")
+}
 
 func (t *Text) snapshot() *tck.State { return &tck.State{Value: t.text} }
 

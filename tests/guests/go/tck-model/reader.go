@@ -29,5 +29,5 @@ func updateRow(id string, row *tck.ModelRow, event *tck.Persisted) *tck.ModelRow
 	if event.Value == "no row" {
 		panic("as told")
 	}
-	return &tck.ModelRow{Id: id, Text: row.GetText() + event.Value, Events: row.GetEvents() + 1}
+	return &tck.ModelRow{Id: id, Text: row.GetText() + stamped(event.Value), Events: row.GetEvents() + 1}
 }

@@ -126,13 +126,18 @@ impl EventSourcedConfigured for Model {
     }
 }
 
+/// The value "now" stands for the time of its event.
+pub fn stamped(value: String) -> String {
+    if value == "now" { format!("{} ", stead_sdk::event_time_ms()) } else { value }
+}
+
 impl EventSourced for Model {
     type Event = Event;
     type Snapshot = State;
 
     fn apply(&mut self, event: Event) {
         match event {
-            Event::Persisted(Persisted { value }) => self.text.push_str(&value),
+            Event::Persisted(Persisted { value }) => self.text.push_str(&stamped(value)),
         }
     }
 

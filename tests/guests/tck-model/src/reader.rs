@@ -3,7 +3,7 @@
 use stead_sdk::{Action, Change, Context, Outcome, View, reject};
 
 use crate::api::{ActionResponse, EventConsumer, ModelRow, Persisted};
-use crate::event_sourced::Event;
+use crate::event_sourced::{Event, stamped};
 
 #[derive(Default)]
 pub struct Consumer;
@@ -41,7 +41,7 @@ impl View for Rows {
 
     fn update(id: &str, row: Option<ModelRow>, event: Event) -> Change<ModelRow> {
         let Event::Persisted(persisted) = event;
-        let value = persisted.value;
+        let value = stamped(persisted.value);
         if value == "no row" {
             panic!("as told");
         }

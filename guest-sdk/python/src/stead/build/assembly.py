@@ -55,7 +55,7 @@ def component(project: Project, descriptors: bytes) -> bytes:
         for section, names in (("stead:optional", uses.optional()), ("stead:unused", uses.unused()))
     ]
     marks.append(custom("stead:sdk", f"stead-sdk-python/{__version__}".encode()))
-    marks.append(custom("stead:properties", b"state-checks guard-regions"))
+    marks.append(custom("stead:properties", b"state-checks guard-regions event-times"))
     made = running.written(binary) + b"".join(mark.encoded() for mark in marks)
     if len(made) > MODULE_BYTES_MAX:
         raise BuildError(

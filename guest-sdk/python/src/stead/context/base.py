@@ -137,8 +137,8 @@ class AnyContext:
 
     @property
     def now(self) -> datetime:
-        """The time. It stands still during a command of an entity, and runs in an action. Put it into an event if the
-        state needs it."""
+        """The time. It stands still during a command of an entity, and runs in an action. The events of a command
+        have its time."""
         return EPOCH + timedelta(milliseconds=self.now_ms)
 
     @property

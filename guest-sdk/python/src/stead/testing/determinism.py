@@ -13,11 +13,13 @@ from stead._ambient import Ambient
 #: In this many milliseconds every part of a date changes.
 LATER_MS = ((400 * 24 + 13) * 3600 + 1861) * 1000 + 7
 
-ONLY_APPLY = "only `apply` may change it, and must depend on neither the clock, random numbers nor a global"
+ONLY_APPLY = (
+    "only `apply` may change it or put the time into it, and must depend on neither random numbers nor a global"
+)
 
 
 def other_times(now_ms: int = 0) -> tuple[int, int]:
-    """A comparison with the clock may agree with the present at only one of these. A host replays at the second."""
+    """A comparison with the clock may agree with the present at only one of these. A host gives `__init__` the second."""
     return max(now_ms, int(time.time() * 1000)) + LATER_MS, 0
 
 

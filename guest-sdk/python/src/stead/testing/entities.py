@@ -221,13 +221,14 @@ class EntityScenario(TimedScenario, Generic[E]):
     def __init__(self, function: type[E], entity_id: str) -> None:
         super().__init__(function, entity_id)
         snapshots_of(function)
-        self._journal: list[Encoded] = []
+        self._journal: list[tuple[Encoded, int]] = []
         self._live = self._replayed([])
         self._empty = self._unused()
 
     def given(self, *events: Message) -> Self:
-        """Applies events that were stored earlier. They may be older ones, which become new ones."""
-        stored = [encoded(event) for event in events]
+        """Applies events that were stored earlier. They may be older ones, which become new ones. They have the
+        scenario's present time."""
+        stored = [(encoded(event), self._now_ms) for event in events]
         self._live.apply(stored)
         self._journal += stored
         self._schedule.is_given |= bool(events)
@@ -249,9 +250,10 @@ class EntityScenario(TimedScenario, Generic[E]):
         snapshot = self._live.snapshot()
         host = FakeHost()
         result, outcome = self._run(host, self._live.handle, method, request)
-        self._journal += outcome.events
+        stored = [(event, self._now_ms) for event in outcome.events]
+        self._journal += stored
         self._schedule.store(outcome, self._now_ms)
-        self._check(method.rpc.attribute, snapshot, outcome.events)
+        self._check(method.rpc.attribute, snapshot, stored)
         effects, events, change, timers = outcome.effects, outcome.events, outcome.state_change, outcome.timers
         if isinstance(change, Deleted):
             self._forget()
@@ -267,7 +269,7 @@ class EntityScenario(TimedScenario, Generic[E]):
     def _forget(self) -> None:
         self._journal, self._live = [], self._replayed([])
 
-    def _replayed(self, events: list[Encoded]) -> EventSourcedInstance:
+    def _replayed(self, events: list[tuple[Encoded, int]]) -> EventSourcedInstance:
         instance = self._created(EventSourcedInstance)
         instance.apply(events)
         return instance
@@ -277,7 +279,7 @@ class EntityScenario(TimedScenario, Generic[E]):
         with Ambient(0, None):
             return fields(self._replayed([]).state)
 
-    def _check(self, handler: str, snapshot: Encoded | None, events: list[Encoded]) -> None:
+    def _check(self, handler: str, snapshot: Encoded | None, events: list[tuple[Encoded, int]]) -> None:
         def other_state(what: str) -> Callable[[str, str, str], str]:
             return lambda field, live, found: (
                 f"{what} another state than the live entity has: after {handler}, {field} is {live}, but the events "

@@ -7,9 +7,11 @@ import os
 import shlex
 import sys
 from base64 import b64decode
+from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
+from stead._ambient import Ambient
 from stead._contract import Encoded
 from stead.build.text_file import read_text
 from stead.entity import EventSourced, EventSourcedInstance, snapshots_of
@@ -42,7 +44,8 @@ def fixtures(
     for file in _files(Path(folder)):
         try:
             fixture = json.loads(read_text(file))
-            scenario = _scenario(function, fixture, other_states)
+            with Ambient(0, None):
+                scenario = _scenario(function, fixture, other_states)
         except (ValueError, Fault) as fault:
             faults.append(f"{file}: {fault}")
         else:
@@ -102,7 +105,7 @@ def _scenario(function: type[E], fixture: Any, other_states: bool) -> EntityScen
         _compare(function, _message(fixture["state"]), now)
 
     scenario = EntityScenario(function, fixture["id"])
-    scenario._journal = [_message(event) for event in events]
+    scenario._journal = [_timed(event) for event in events]
     scenario._live = whole
     scenario._schedule.is_given = True
     return scenario
@@ -127,11 +130,16 @@ def _fold(instance: EventSourcedInstance, events: list[Any]) -> EventSourcedInst
     """Applies events, and names the one that cannot be read."""
     for event in events:
         try:
-            instance.apply([_message(event)])
+            instance.apply([_timed(event)])
         except Exception as fault:
             kind = "" if isinstance(fault, ValueError) else f"{type(fault).__name__}: "
             raise Fault(f"event {event['seq']} ({event['type']}): {kind}{fault}") from fault
     return instance
+
+
+def _timed(event: Any) -> tuple[Encoded, int]:
+    time = event.get("time")
+    return _message(event), round(datetime.fromisoformat(time).timestamp() * 1000) if time else 0
 
 
 def _message(stored: Any) -> Encoded:

@@ -74,7 +74,7 @@ abstract class Model {
   }
 
   apply({ value }: Event) {
-    this.text += value;
+    this.text += stamped(value);
   }
 
   snapshot() {
@@ -116,4 +116,9 @@ export class Configured extends Model {
   call(ctx: Context<Event>, request: Request) {
     return this.run(ctx, request, EventSourcedConfigured.call);
   }
+}
+
+/** The value "now" stands for the time of its event. */
+export function stamped(value: string): string {
+  return value === "now" ? `${Date.now()} ` : value;
 }

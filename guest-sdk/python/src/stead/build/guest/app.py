@@ -61,8 +61,9 @@ class Replicated:
 class View:
     def update(self, service: str, entity_id: str, row: Encoded | None, events: list[Encoded]) -> StateChange:
         _ambient.begin_call()
+        times = _ambient.take_times(events)
         try:
-            return view.update(FUNCTIONS[service], entity_id, row, events)
+            return view.update(FUNCTIONS[service], entity_id, row, events, times)
         except ValueError as fault:
             raise Err(str(fault)) from None
 

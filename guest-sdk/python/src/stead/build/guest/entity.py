@@ -27,8 +27,12 @@ class Instance:
 
     def apply(self, events: list[Encoded]) -> None:
         _ambient.begin_call()
+        times = _ambient.take_times(events)
         try:
-            self.entity.apply(events)
+            if isinstance(self.entity, EventSourcedInstance):
+                self.entity.apply(zip(events, times, strict=True))
+            else:
+                self.entity.apply(events)
         except ValueError as fault:
             raise Err(str(fault)) from None
 

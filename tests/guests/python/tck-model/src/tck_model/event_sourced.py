@@ -11,6 +11,11 @@ from .proto.stead.tck.v1 import action, model
 Wake = Callable[[model.Request], Call[model.Response]]
 
 
+def stamped(value: str) -> str:
+    """The value "now" stands for the time of its event."""
+    return f"{round(datetime.now(UTC).timestamp() * 1000)} " if value == "now" else value
+
+
 class Text(EventSourced):
     """What the entities of all three services do."""
 
@@ -53,7 +58,7 @@ class Text(EventSourced):
         return ctx.reply_with(lambda: model.Response(message=self.text))
 
     def apply(self, event: model.Persisted) -> None:
-        self.text += event.value
+        self.text += stamped(event.value)
 
     def snapshot(self) -> model.State:
         return model.State(value=self.text)

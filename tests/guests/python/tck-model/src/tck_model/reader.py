@@ -2,6 +2,7 @@
 
 from stead import Action, ActionContext, Code, Rejected, View
 
+from .event_sourced import stamped
 from .proto.stead.tck.v1 import action, model
 from .proto.stead.tck.v1 import reader as api
 
@@ -22,4 +23,4 @@ class Rows(View, api.ModelView, journal="tck-model"):
         if event.value == "no row":
             raise RuntimeError("as told")
         row = row or api.ModelRow()
-        return api.ModelRow(id=entity_id, text=row.text + event.value, events=row.events + 1)
+        return api.ModelRow(id=entity_id, text=row.text + stamped(event.value), events=row.events + 1)
