@@ -11,7 +11,17 @@ use tokio::sync::Mutex;
 const COMMANDS_AT_ONCE: usize = 32;
 
 /// Leases, deployments and due work are polled, so their statements grow with the time that a test takes.
-const POLLED: &str = r"\m(FROM|UPDATE) (node|cluster|deployment|timer|outbox|retention)\M";
+const POLLED: &str = r"\m(FROM|UPDATE) (node|cluster|deployment|timer|outbox|retention|erasure)\M";
+
+const DATA_TABLES: [&str; 7] = [
+    "FROM journal",
+    "INTO journal",
+    "shard_feed",
+    "progress",
+    "laggard",
+    "stead_position",
+    "stead_rows_",
+];
 
 /// The counting connection is in the database `postgres`, and the node is not. A commit may name a polled table.
 const COUNTS: &str = "\
@@ -103,6 +113,13 @@ impl DatabaseWork {
 
     pub fn statements(&self) -> u64 {
         self.0.iter().map(|count| count.calls).sum()
+    }
+
+    /// Those that read or write events, rows or positions. That leaves out what a new connection sends.
+    pub fn data_statements(&self) -> u64 {
+        let is_about_data =
+            |count: &&StatementCount| DATA_TABLES.iter().any(|table| count.text.contains(table));
+        self.0.iter().filter(is_about_data).map(|count| count.calls).sum()
     }
 
     pub fn rows(&self) -> u64 {

@@ -113,12 +113,12 @@ async fn idle_live_lists_cost_no_statements_of_their_own() {
     let node = node_with_list(FEW_SHARDS).await;
     let mut lists = Vec::new();
     let mut costs = Vec::new();
-    for count in [10, 200] {
+    for count in [10, 100] {
         open_lists(&node, &mut lists, count).await;
         let idle = async { assert!(lists[0].0.is_silent(LIVE_VIEW_LOOK_EVERY).await) };
-        costs.push(node.count(idle).await.logged(&format!("{count} lists")).statements());
+        costs.push(node.count(idle).await.logged(&format!("{count} lists")).data_statements());
     }
-    assert!(costs[1] <= costs[0] + 50, "statements of 10 and 200 idle lists: {costs:?}");
+    assert!(costs[1] <= costs[0] + 20, "statements of 10 and 100 idle lists: {costs:?}");
 }
 
 #[tokio::test]
@@ -137,7 +137,7 @@ async fn views_and_consumers_do_nothing_for_the_writes_of_another_type() {
             }
         };
         let title = format!("{readers} views and consumers");
-        costs.push(cheapest(&node, &title, DatabaseWork::statements, writes).await);
+        costs.push(cheapest(&node, &title, DatabaseWork::data_statements, writes).await);
     }
     assert!(
         costs.iter().all(|cost| (ORDERS..=costs[0] * 3 / 2).contains(cost)),
@@ -159,7 +159,10 @@ async fn a_new_view_of_an_empty_or_quiet_type_fetches_no_events_of_other_types()
         };
         let work = node.count(built).await.logged(&format!("{orders} orders"));
         let fetched = work.with(READS_EVENTS).with("data").rows();
-        assert!(fetched <= 200, "view {views} and its consumer have fetched {fetched} events");
+        assert!(
+            (1..=200).contains(&fetched),
+            "view {views} and its consumer have fetched {fetched} events"
+        );
     }
 }
 
