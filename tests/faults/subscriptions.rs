@@ -13,13 +13,14 @@ use stead_tests::nats::NatsServer;
 #[ignore = "needs the binary of a release"]
 async fn each_version_goes_on_where_the_other_has_stopped() {
     let Some(nats) = NatsServer::start(&["readings", "alerts"]).await else { return };
-    let (release, module) = (files::release(), files::guest("readings"));
+    let release = files::release();
+    let module = files::for_release(&files::guest("readings"));
     let mut cluster =
         Setup::nodes(0).argument(&format!("--brokers=nats://{}", nats.address)).prepare();
     cluster.try_add(|it| it.binary(&release)).await.expect("the release starts");
     cluster
         .host(0)
-        .stead(&["deploy", module.to_str().unwrap(), "--topic=readings,alerts"])
+        .stead(&["deploy", module.path().to_str().unwrap(), "--topic=readings,alerts"])
         .await
         .ok();
     for round in 0..4 {
@@ -63,8 +64,8 @@ async fn a_reading_of_kafka_goes_on_where_the_release_has_stopped() {
     let options = || Options::default().env("STEAD_BROKERS", &kafka.url()).data(data.path());
     let mut host = options().binary(&files::release()).start().await;
     let topics = ["readings", "alerts"].map(|it| format!("{it}={}", kafka.topic(it))).join(",");
-    let module = files::guest("readings");
-    host.stead(&["deploy", module.to_str().unwrap(), "--topic", &topics]).await.ok();
+    let module = files::for_release(&files::guest("readings"));
+    host.stead(&["deploy", module.path().to_str().unwrap(), "--topic", &topics]).await.ok();
     for count in 1..=2 {
         if count > 1 {
             host.terminate(PATIENCE).await;

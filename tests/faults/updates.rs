@@ -363,7 +363,6 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
     assert_eq!(cluster.number(&members), 0);
 }
 
-/// The release refuses a module that asks for the times of events, which these tests do not read.
 fn for_release(guest: &str) -> tempfile::NamedTempFile {
-    files::renamed(guest, "event-times", "           ")
+    files::for_release(&files::guest(guest))
 }
