@@ -2,6 +2,7 @@
 
 pub mod atomic;
 mod backups;
+mod boards;
 mod clocks;
 mod endings;
 mod queries;

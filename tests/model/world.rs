@@ -62,6 +62,8 @@ pub struct World {
     pub sink_at_pause: BTreeSet<String>,
     pub feed: FeedReader,
     pub visitors: Vec<Visitor>,
+    /// The last result of a live query of each entity's row. Its sender goes when the stream ends.
+    pub live_rows: BTreeMap<String, tokio::sync::watch::Receiver<Value>>,
     /// The entity of each erased mark.
     pub erased: BTreeMap<String, String>,
     /// How often the schedule had run after the last step.
@@ -101,6 +103,7 @@ impl World {
             feed: FeedReader::default(),
             erased: BTreeMap::new(),
             visitors: Vec::new(),
+            live_rows: BTreeMap::new(),
             ticks: 0,
             patience,
             step: 0,

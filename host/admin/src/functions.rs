@@ -274,6 +274,9 @@ fn consumer(status: GroupStatus) -> api::Consumer {
         waiting_reason: status.waiting_reason.unwrap_or_default(),
         topic: status.topic.map(|it| it.to_string()).unwrap_or_default(),
         gaps: status.gaps,
+        audit: status
+            .audit
+            .map(|audit| api::ConsumerAudit { checked: audit.checked, entities: audit.entities }),
         ..Default::default()
     }
 }

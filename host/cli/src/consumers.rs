@@ -73,6 +73,13 @@ fn row(consumer: &api::Consumer) -> [String; 6] {
         (_, false, _) if consumer.behind > 0 || !consumer.laggards.is_empty() => "behind",
         (_, false, _) => "up to date",
     };
+    let state = match consumer.audit {
+        None => state.into(),
+        Some(audit) if audit.entities <= audit.checked => {
+            format!("{state}, audited {}", audit.checked)
+        }
+        Some(audit) => format!("{state}, audited {} of {}", audit.checked, audit.entities),
+    };
     let more = if consumer.more_laggards { "+" } else { "" };
     [
         consumer.group.clone(),
@@ -81,7 +88,7 @@ fn row(consumer: &api::Consumer) -> [String; 6] {
             (journal, topic) => format!("{journal} > {topic}"),
         },
         consumer.service.clone(),
-        state.into(),
+        state,
         consumer.behind.to_string(),
         format!("{}{more}", consumer.laggards.len() + consumer.dead_letters as usize),
     ]
@@ -111,6 +118,7 @@ fn consumer(consumer: &api::Consumer) -> Value {
         "position": consumer.position,
         "dead_letters": consumer.dead_letters,
         "gaps": consumer.gaps,
+        "audit": consumer.audit.map(|audit| json!({ "checked": audit.checked, "entities": audit.entities })),
         "laggards": consumer.laggards.iter().map(laggard).collect::<Value>(),
         "more_laggards": consumer.more_laggards,
     })

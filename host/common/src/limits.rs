@@ -276,7 +276,7 @@ pub const DOCUMENT_HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
 /// How often a live method is evaluated at most while its entity changes.
 pub const LIVE_EVERY_DEFAULT: Duration = Duration::from_millis(20);
 pub const LIVE_EVERY_MAX: Duration = Duration::from_secs(60);
-/// How often a node of a cluster looks for rows of a view whose news it has missed, for each live call.
+/// Within this time a node finds the steps of a view whose notices it has missed.
 pub const LIVE_VIEW_LOOK_EVERY: Duration = Duration::from_secs(5);
 
 // Outgoing requests and the tasks of actions.

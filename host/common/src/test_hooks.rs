@@ -1,4 +1,4 @@
-//! Lets a test stop atomic commands after a step, or take a safeguard away from them.
+//! Lets a test stop atomic commands after a step, or take a safeguard away from them or from views.
 //! A release build has neither.
 //!
 //! The test steers the node with files, which are named after the step or the safeguard.
@@ -47,6 +47,8 @@ pub enum Safeguard {
     Undo,
     /// The response has a write token for each participant.
     Tokens,
+    /// A step of a view is announced.
+    ViewNotices,
 }
 
 /// The file that stops commands at a step, or takes a safeguard away.

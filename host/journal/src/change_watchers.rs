@@ -1,4 +1,4 @@
-//! Wakes those who wait until an entity, or a row of a view, has changed.
+//! Wakes those who wait until an entity has changed.
 //!
 //! This is the journal's job because every change goes through it. While nobody waits, it costs a
 //! write one read of a counter.
@@ -6,23 +6,16 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 use std::hash::RandomState;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::store::{EntityWrite, ShardChange, ShardWrite};
-use stead_common::{Address, JournalName, wait_until};
+use crate::store::EntityWrite;
+use stead_common::{Address, wait_until};
 
 const PARTS: usize = 64;
-/// In the place of a key: any row of a view. A row with this key only wakes in vain.
-const ANY_ROW: &str = "\0";
-
-/// Passes the steps of views on to other nodes. It must not wait.
-pub trait ViewRelay: Send + Sync + 'static {
-    fn relay(&self, group: &str, keys: &[&str]);
-}
 
 /// Costs a write one read of a counter while nobody watches. Cheap to clone.
 #[derive(Clone, Default)]
@@ -33,7 +26,6 @@ struct Inner {
     hasher: RandomState,
     /// Divided by the hash of the address, so that few wait for the same lock.
     parts: [Mutex<HashMap<Address, Arc<Watched>>>; PARTS],
-    relay: OnceLock<Box<dyn ViewRelay>>,
 }
 
 #[derive(Default)]
@@ -54,18 +46,12 @@ pub struct ChangeWatch {
 impl Default for Inner {
     fn default() -> Self {
         let parts = std::array::from_fn(|_| Mutex::default());
-        Self {
-            count: AtomicUsize::new(0),
-            hasher: RandomState::new(),
-            parts,
-            relay: OnceLock::new(),
-        }
+        Self { count: AtomicUsize::new(0), hasher: RandomState::new(), parts }
     }
 }
 
 impl ChangeWatchers {
-    /// Changes count from now on. A row of a view has the name of its rows in the place of the journal; an
-    /// empty key stands for every step of the view, also one that changes no row.
+    /// Changes count from now on.
     pub fn watch(&self, address: Address) -> ChangeWatch {
         let mut part = self.part(&address).lock();
         let watched = part.entry(address.clone()).or_default().clone();
@@ -73,11 +59,6 @@ impl ChangeWatchers {
         drop(part);
         self.0.count.fetch_add(1, Ordering::SeqCst);
         ChangeWatch { address, watched, watchers: self.clone() }
-    }
-
-    /// Counts only those steps of a view that have changed rows.
-    pub fn watch_rows(&self, group: &str) -> ChangeWatch {
-        self.watch(Address::new(group, ANY_ROW))
     }
 
     /// Counts the times that a workflow may have stopped: it has ended, begun to compensate or a new run, or was erased.
@@ -89,31 +70,6 @@ impl ChangeWatchers {
     pub fn workflow_stopped(&self, workflow: &Address) {
         if self.0.count.load(Ordering::SeqCst) > 0 {
             self.tell(&stops_of(workflow));
-        }
-    }
-
-    /// Only the first call counts.
-    pub fn relay_through(&self, relay: impl ViewRelay) {
-        let _ = self.0.relay.set(Box::new(relay));
-    }
-
-    /// Wakes who waits for a view, here and at other nodes, once it has stored a step that changed the rows with these
-    /// keys. Never waits.
-    pub fn view_stored(&self, group: &str, keys: &[&str]) {
-        self.wake_view(group, !keys.is_empty(), keys);
-        if let Some(relay) = self.0.relay.get() {
-            relay.relay(group, keys);
-        }
-    }
-
-    /// The same for this node alone. Further rows than those of `keys` may have changed.
-    pub fn wake_view(&self, group: &str, has_changed_rows: bool, keys: &[&str]) {
-        if self.count() == 0 {
-            return;
-        }
-        let journal = JournalName::from(group);
-        for key in keys.iter().copied().chain(has_changed_rows.then_some(ANY_ROW)).chain([""]) {
-            self.tell(&Address { journal: journal.clone(), id: key.into() });
         }
     }
 
@@ -134,17 +90,6 @@ impl ChangeWatchers {
     pub fn changing(&self, address: &Address) {
         if self.count() > 0 {
             self.tell(address);
-        }
-    }
-
-    /// Counts the rows of views that were stored outside of a step.
-    pub(crate) fn stored(&self, writes: &[ShardWrite]) {
-        for write in writes {
-            let ShardChange::ViewRows(rows) = &write.change else { continue };
-            for rows in rows.chunk_by(|a, b| a.view == b.view) {
-                let keys: Vec<&str> = rows.iter().map(|row| row.key.as_str()).collect();
-                self.view_stored(&rows[0].view, &keys);
-            }
         }
     }
 
@@ -196,7 +141,6 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::store::RowChange;
     use stead_common::{Epoch, Fence, Message, Seq, Shard};
 
     const FENCE: Fence = Fence { shard: Shard(0), epoch: Epoch(1) };
@@ -220,16 +164,5 @@ mod tests {
         waits.await.expect("woken");
         assert_eq!(watchers.count(), 0);
         assert!(watchers.0.parts.iter().all(|part| part.lock().is_empty()));
-    }
-
-    #[test]
-    fn a_stored_row_is_a_change_of_the_row_and_of_its_view() {
-        let watchers = ChangeWatchers::default();
-        let watches = [("v", "k"), ("v", ""), ("v", "other"), ("w", "")]
-            .map(|(view, key)| watchers.watch(Address::new(view, key)));
-        let row = RowChange { view: "v".into(), key: "k".into(), row: None };
-        let change = ShardChange::ViewRows(vec![row]);
-        watchers.stored(&[ShardWrite { fence: FENCE, change }]);
-        assert_eq!(watches.map(|watch| watch.count()), [1, 1, 0, 0]);
     }
 }

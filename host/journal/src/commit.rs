@@ -33,14 +33,16 @@ use crate::commit::flight::{AnsweredBatch, Flights};
 use crate::commit::promise::Promise;
 use crate::commit::snapshots::LargeSnapshots;
 use crate::error::{AppendError, StoreError};
-use crate::feed_notifier::FeedNotifier;
+use crate::feed_notifier::{FeedNotifier, UnsettledWrites};
 use crate::limits::{
     BULK_WRITE_BYTES, BULK_WRITE_ROWS, COMMIT_QUEUE_BYTES_MAX, COMMIT_QUEUE_MAX,
     COMMIT_STALLED_AFTER, OVERLAP_PASSED_WRITES_MAX, OVERLAP_WRITES_MIN,
 };
 use crate::owned_shards::OwnedShards;
 use crate::pause::WorkPause;
+use crate::running_readers::RunningReaders;
 use crate::store::{EntityWrite, Fence, ShardWrite, Store, StoreTables};
+use crate::view_watchers::ViewWatchers;
 use stead_common::clock::Instant;
 use stead_common::telemetry::Metrics;
 use stead_common::{JournalName, Shard, clock};
@@ -67,6 +69,8 @@ pub struct Journal {
     large_snapshots: LargeSnapshots,
     state: Arc<State>,
     feed_notifier: FeedNotifier,
+    running_readers: RunningReaders,
+    view_watchers: ViewWatchers,
     change_watchers: ChangeWatchers,
     pause: WorkPause,
     metrics: Arc<Metrics>,
@@ -106,7 +110,6 @@ impl Journal {
     fn start_shared(store: Arc<dyn Store>, owned_shards: OwnedShards, metrics: Metrics) -> Self {
         let state = Arc::<State>::default();
         let feed_notifier = FeedNotifier::new(store.feeds());
-        let change_watchers = ChangeWatchers::default();
         let queues = (0..store.lanes()).map(|_| {
             let (jobs, queue) = mpsc::channel(COMMIT_QUEUE_MAX);
             let stalled = Arc::new(AtomicBool::new(false));
@@ -122,7 +125,6 @@ impl Journal {
                 state: state.clone(),
                 metrics: metrics.clone(),
                 feed_notifier: feed_notifier.clone(),
-                change_watchers: change_watchers.clone(),
             };
             // It returns only when the journal is closed, or has reported its failure.
             stead_common::spawn_supervised("committer", committer.run());
@@ -133,12 +135,14 @@ impl Journal {
         let metrics = Arc::new(metrics);
         Self {
             store,
+            running_readers: RunningReaders::new(owned_shards.clone()),
             owned_shards,
             queues,
             large_snapshots,
             state,
             feed_notifier,
-            change_watchers,
+            view_watchers: ViewWatchers::default(),
+            change_watchers: ChangeWatchers::default(),
             pause: WorkPause::new(metrics.clone()),
             metrics,
         }
@@ -223,7 +227,15 @@ impl Journal {
         &self.feed_notifier
     }
 
-    /// Wakes who waits for changes of entities and of rows.
+    pub fn running_readers(&self) -> &RunningReaders {
+        &self.running_readers
+    }
+
+    pub fn view_watchers(&self) -> &ViewWatchers {
+        &self.view_watchers
+    }
+
+    /// Wakes who waits for changes of entities.
     pub fn change_watchers(&self) -> &ChangeWatchers {
         &self.change_watchers
     }
@@ -317,7 +329,6 @@ struct Committer {
     state: Arc<State>,
     metrics: Metrics,
     feed_notifier: FeedNotifier,
-    change_watchers: ChangeWatchers,
 }
 
 impl Committer {
@@ -400,7 +411,7 @@ impl Committer {
         if !batch.is_empty() {
             self.metrics.commit_queue.set(self.backlog.len() as i64);
             self.state.commits_begun.fetch_add(1, Ordering::SeqCst);
-            self.flights.send(self.store.clone(), batch, needs_pause);
+            self.flights.send(self.store.clone(), &self.feed_notifier, batch, needs_pause);
         }
     }
 
@@ -433,11 +444,11 @@ impl Committer {
             } else {
                 self.cluster_response(oldest_sent).await?
             };
-            let AnsweredBatch { batch, result, sent, needs_pause } = answered;
+            let AnsweredBatch { batch, result, sent, needs_pause, unsettled } = answered;
             let took = sent.elapsed();
-            let rest = self.settle(batch, result, took.as_secs_f64())?;
+            let rest = self.settle(batch, result, unsettled, took.as_secs_f64())?;
             if !rest.is_empty() {
-                self.flights.send(self.store.clone(), rest, needs_pause);
+                self.flights.send(self.store.clone(), &self.feed_notifier, rest, needs_pause);
                 continue;
             }
             self.state.commits_ended.fetch_add(1, Ordering::SeqCst);
@@ -484,10 +495,11 @@ impl Committer {
         &mut self,
         mut batch: Batch,
         result: Result<Vec<Fence>, StoreError>,
+        unsettled: UnsettledWrites,
         seconds: f64,
     ) -> Result<Batch, Arc<str>> {
         let Err(error) = result.map(|fenced| batch.fence_out(&fenced, &self.owned_shards)) else {
-            self.committed(batch, seconds);
+            self.committed(batch, unsettled, seconds);
             return Ok(Batch::default());
         };
         // These two refusals end a race between writers, and need no operator.
@@ -536,7 +548,7 @@ impl Committer {
                 tracing::warn!(%reason, shards, "the outcome of a commit is unknown");
                 batch.fence_out(&fenced, &self.owned_shards);
                 batch.leave_open(&unknown, &reason, &self.owned_shards);
-                self.committed(batch, seconds);
+                self.committed(batch, unsettled, seconds);
                 Ok(Batch::default())
             }
             StoreError::Poisoned { reason } => {
@@ -546,19 +558,16 @@ impl Committer {
         }
     }
 
-    fn committed(&mut self, batch: Batch, seconds: f64) {
+    fn committed(&mut self, batch: Batch, unsettled: UnsettledWrites, seconds: f64) {
         self.batch_size.learn(batch.rows, batch.bytes, Duration::from_secs_f64(seconds));
         tracing::debug!(rows = batch.rows, bytes = batch.bytes, seconds, "committed");
         self.metrics.commit_rows.observe(batch.rows as f64);
         self.metrics.commit_bytes.inc_by(batch.bytes as u64);
         self.metrics.commit_seconds.observe(seconds);
-        self.feed_notifier.tell(&batch.writes);
-        for write in &batch.writes {
-            if write.atomic.is_some() && !self.store.defers_participants() {
-                self.feed_notifier.tell(write.participants());
-            }
-        }
-        self.change_watchers.stored(&batch.shard_writes);
+        let homes = if self.store.defers_participants() { &[][..] } else { &batch.writes };
+        let stored = batch.writes.iter().chain(homes.iter().flat_map(EntityWrite::participants));
+        self.feed_notifier.tell(stored, |feed| self.store.commit_end(feed));
+        drop(unsettled);
         batch.complete(Ok(()));
     }
 

@@ -334,6 +334,8 @@ conformance! {
         keeps_no_places_in_the_feed_for_what_is_forgotten
     }
     feed {
+        feeds_the_events_of_one_journal_in_pages_of_any_size
+        reads_the_first_events_of_several_entities
         feeds_events_of_every_journal_in_the_order_of_their_commits
         names_the_entities_that_wrote_last
         pages_the_feed_by_count_and_by_bytes

@@ -21,6 +21,7 @@ macro_rules! gates {
 // A line is `NAME = LEVEL,` with the next level. Levels are stored, so a number is never used again.
 gates! {
     EVENT_TIMES = 20,
+    UNSTORED_POSITIONS = 21,
 }
 
 /// A released version of the host, and the level with which its nodes register.

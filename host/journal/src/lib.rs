@@ -20,31 +20,37 @@ mod migrations;
 pub mod owned_shards;
 mod pause;
 pub mod postgres;
+mod running_readers;
 pub mod sqlite;
 pub mod store;
 mod stored_row;
+mod view_watchers;
 
 #[cfg(test)]
 mod conformance;
 
-pub use change_watchers::{ChangeWatch, ChangeWatchers, ViewRelay};
+pub use change_watchers::{ChangeWatch, ChangeWatchers};
 pub use commit::{Commit, Journal};
 pub use error::{AppendError, OpenError, StoreError};
-pub use feed_notifier::{FeedNotifier, JournalNews};
+pub use feed_notifier::{FeedNotifier, FeedOutlook, JournalNews, UnsettledWrites};
 pub use level::{NodeLevel, OLDEST_NEIGHBOUR, Release};
 pub use owned_shards::{OwnedShards, ShardEvent, ShardEvents};
 pub use pause::WorkPause;
+pub use running_readers::{
+    FeedProgress, PostedPosition, ReaderName, RemoteReaders, RunningReader, RunningReaders,
+};
 pub use store::{
     ActivationRows, AtomicChange, AtomicId, AtomicOutcome, AtomicRole, AtomicStore, AttemptError,
     Beginning, CONNECTION_DUE_MS, CONNECTION_ROW, CatalogueStore, Checkpoint, ClockStore, Deleted,
     DueTimer, EffectId, EntityFilter, EntityPage, EntityStore, EntitySummary, EntityWrite, Erasure,
     EventPage, FailureKind, FeedEnd, FeedEntry, FeedPage, FeedRead, FeedStore, Fence, Fork,
-    GroupPosition, JournalUsage, LIMIT_RECORDS, Laggard, LifeFact, LifeId, LoadedEntity,
-    ModuleRecord, NewEffect, OutboxRow, OutboxStore, Receipt, ReceiptOwner, ReceiptStore, Remains,
-    Removal, RetentionStore, RetentionTask, RevisionRecord, RowChange, SecretRecord, SecretStore,
-    ShardChange, ShardStore, ShardWrite, Snapshot, Store, StoreTables, StoreUsage, StoredCall,
-    StoredEvent, StoredTimer, TaskAgain, TaskKey, TaskKind, TaskOutcome, TaskUpdate, TimerCalendar,
-    TimerOrigin, TimerRow, TimerStore, TimerToken, TimerUpdate, TrimmedState, UsageStore,
-    VIEW_RECORDS, ViewStore, WorkflowFilter, WorkflowRow, WorkflowState, WorkflowStore,
-    WritersPage,
+    GroupPosition, JournalPage, JournalUsage, LIMIT_RECORDS, Laggard, LifeFact, LifeId,
+    LoadedEntity, ModuleRecord, NewEffect, OutboxRow, OutboxStore, Receipt, ReceiptOwner,
+    ReceiptStore, Remains, Removal, RetentionStore, RetentionTask, RevisionRecord, RowChange,
+    SecretRecord, SecretStore, ShardChange, ShardStore, ShardWrite, Snapshot, Store, StoreTables,
+    StoreUsage, StoredCall, StoredEvent, StoredTimer, TaskAgain, TaskKey, TaskKind, TaskOutcome,
+    TaskUpdate, TimerCalendar, TimerOrigin, TimerRow, TimerStore, TimerToken, TimerUpdate,
+    TrimmedState, UsageStore, VIEW_RECORDS, ViewStore, WorkflowFilter, WorkflowRow, WorkflowState,
+    WorkflowStore, WritersPage,
 };
+pub use view_watchers::{ChangedRow, RowWatch, ViewNotice, ViewRelay, ViewWatchers, WatchedView};

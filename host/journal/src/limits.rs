@@ -50,3 +50,12 @@ pub const LOG_EMPTIED_WAIT: Duration = Duration::from_millis(50);
 pub const LOG_EMPTIED_TRIES_MAX: usize = 5;
 /// No erasure attempts it before this time has passed.
 pub const LOG_EMPTIED_AGAIN_AFTER: Duration = Duration::from_secs(5);
+
+/// The stretches of a feed with events of one journal that a node remembers, so that readers can pass those between them.
+pub const FEED_RUNS_KEPT: usize = 4;
+/// A read of one journal's events looks at so many offsets of a feed for each event that it may return.
+pub const FEED_OFFSETS_PER_EVENT_MAX: usize = 4;
+/// The same for SQLite, which has one feed, and whose scan reads no event.
+pub const SINGLE_FEED_OFFSETS_PER_EVENT_MAX: usize = 64;
+/// The steps of a view that a node remembers between two checks for lost notices. Further ones count as lost.
+pub const VIEW_STEPS_HEARD_MAX: usize = 500_000;

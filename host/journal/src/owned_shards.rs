@@ -43,6 +43,7 @@ struct ShardSlot {
     inside: AtomicUsize,
     empty: Notify,
     stored_end: AtomicI64,
+    commit_end: AtomicI64,
 }
 
 /// The node does not own the shard, or is about to release it.
@@ -181,6 +182,17 @@ impl OwnedShards {
     pub(crate) fn set_stored_end(&self, shard: Shard, end: i64) {
         if let Some(slot) = self.slot(shard) {
             slot.stored_end.store(end, Ordering::SeqCst);
+        }
+    }
+
+    /// As [`stored_end`](Self::stored_end), but 0 unless the response to the shard's last commit has told it.
+    pub(crate) fn commit_end(&self, shard: Shard) -> i64 {
+        self.slot(shard).map_or(0, |slot| slot.commit_end.load(Ordering::SeqCst))
+    }
+
+    pub(crate) fn set_commit_end(&self, shard: Shard, end: i64) {
+        if let Some(slot) = self.slot(shard) {
+            slot.commit_end.store(end, Ordering::SeqCst);
         }
     }
 

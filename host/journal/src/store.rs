@@ -41,7 +41,8 @@ pub use entities::{
     LoadedEntity, Snapshot, StoredEvent,
 };
 pub use feed::{
-    Checkpoint, FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, Laggard, WritersPage,
+    Checkpoint, FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, JournalPage, Laggard,
+    WritersPage,
 };
 pub use life_facts::LifeFact;
 pub use outbox::{EffectId, NewEffect, OutboxRow, OutboxStore, StoredCall};

@@ -26,7 +26,7 @@ const TARGETS: [(&str, &str); 18] = [
 const FROM_ENTITY: [&str; 4] = ["atomic", "outbox", "schedules", "timers"];
 
 /// Modules of the runtime whose files earlier releases have inside `consumer`.
-const FROM_CONSUMER: [&str; 4] = ["feed", "groups", "reader", "view"];
+const FROM_CONSUMER: [&str; 5] = ["audit", "feed", "groups", "reader", "view"];
 
 /// Modules whose conversions of old data have moved to a file of `stead_runtime::upgrade`.
 const TO_UPGRADE: [(&str, &str); 7] = [

@@ -206,13 +206,16 @@ impl ClusterMember {
                 return Err(error).context("gossip cannot start");
             }
         };
+        journal
+            .running_readers()
+            .ask_through(router::FeedOwners::new(peers.clone(), routes.clone()));
         let view = cluster.view();
         let others = move || {
             let nodes = view.borrow().nodes.clone();
             let others = nodes.iter().filter(|row| row.state.is_member() && row.id != me);
             others.filter_map(|row| Some((row.id, routes.address(row.id)?))).collect()
         };
-        journal.change_watchers().relay_through(router::ViewNews::start(peers.clone(), others));
+        journal.view_watchers().relay_through(router::ViewNews::start(peers.clone(), others));
         let membership = Arc::new(Membership {
             cluster: cluster.clone(),
             cluster_id,

@@ -22,6 +22,7 @@ mod layout;
 mod letter_case;
 mod limits;
 mod list;
+mod live_key;
 mod method;
 mod options;
 mod outdated;
@@ -49,6 +50,7 @@ pub use layout::{
 };
 pub use letter_case::LetterCase;
 pub use list::ListShape;
+pub use live_key::LiveKey;
 pub use method::QueryMethod;
 pub use options::{ChildMode, TableOption, declared_query};
 pub use page::{PageRead, QueryRows};

@@ -51,3 +51,5 @@ pub const QUERY_SEARCH_BYTES_MAX: usize = KIB;
 /// Of the expressions in a statement that repeat their operands. In PostgreSQL, a bucket of time also has the rules of its
 /// zone, about 15 KiB.
 pub const QUERY_EXPANDED_BYTES_MAX: usize = 4 * MIB;
+/// The keys that a live query watches for each of its tables. An IN or an OR that would make more is left out of them.
+pub const LIVE_KEYS_MAX: usize = 64;

@@ -155,6 +155,10 @@ impl QueryMethod {
         self.uses.claims.iter().map(String::as_str)
     }
 
+    pub fn is_live(&self) -> bool {
+        self.is_live
+    }
+
     /// Whether its answer can change while no row does.
     pub fn uses_clock(&self) -> bool {
         self.uses.clock

@@ -1,5 +1,6 @@
 //! One page of a query's rows, and the token for the next.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -15,6 +16,7 @@ use crate::layout::ViewLayout;
 use crate::limits::{
     LIST_PAGE_DEFAULT, LIST_PAGE_MAX, QUERY_OFFSET_ROWS_MAX, QUERY_TOKEN_AHEAD_MS_MAX,
 };
+use crate::live_key::LiveKey;
 use crate::outdated::OutdatedCells;
 use crate::sql::{self, PageStart, SqlStatement};
 use crate::tree::{Constant, SelectQuery};
@@ -91,6 +93,28 @@ impl PageRead {
 
     pub fn query(&self) -> &SelectQuery {
         &self.query
+    }
+
+    /// Whether rows of a view that are stored like this have all that the query reads once its parameters are filled in.
+    pub fn can_read(&self, service: &str, layout: &ViewLayout) -> bool {
+        let missing = self.query.missing_names(service, layout);
+        if missing.is_empty() {
+            return true;
+        }
+        let ids: Vec<u64> = (0..self.query.sources.len() as u64).collect();
+        // A request that has no statement gets its error without waiting.
+        let Ok(statement) = self.statement(SqlDialect::Sqlite, &ids) else { return true };
+        missing.iter().all(|name| !statement.text.contains(name))
+    }
+
+    /// The rows of a view whose changes can change the answer. `source` is a place among the query's services.
+    pub fn live_keys(&self, source: usize, layout: &ViewLayout) -> BTreeSet<LiveKey> {
+        self.query.live_keys(&self.input, source, layout)
+    }
+
+    /// For a read that has waited, or is repeated.
+    pub fn set_time(&mut self, now_ms: u64) {
+        self.input.now_ms = now_ms;
     }
 
     /// Adapts the read to how the tables are stored, one for each of the query's services.

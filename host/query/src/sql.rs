@@ -11,7 +11,7 @@ use crate::limits::QUERY_PARAMETERS_MAX;
 use crate::tree::{SelectQuery, Term, TermForm};
 use crate::value::{SqlType, SqlValue};
 use stead_common::Status;
-use writer::SqlWriter;
+pub(crate) use writer::SqlWriter;
 
 #[derive(Clone, Debug, Default)]
 pub struct SqlStatement {

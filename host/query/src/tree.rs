@@ -7,7 +7,7 @@ use prost_reflect::EnumDescriptor;
 use crate::bucket::TimeUnit;
 use crate::column::RowColumn;
 use crate::interval::SqlInterval;
-use crate::layout::{ENTITY_ID, POSITION, ROW, StoredColumn, ViewLayout};
+use crate::layout::{ENTITY_ID, POSITION, ROW, StoredColumn, ViewLayout, table_name, words_name};
 use crate::letter_case::LetterCase;
 use crate::schema::{TableSchema, ViewTables};
 use crate::value::{SqlType, SqlValue};
@@ -184,23 +184,40 @@ impl SelectQuery {
         self.sources.iter().map(|source| &source.view.service)
     }
 
-    /// Whether rows of a view that are stored like this have all that the query reads of them.
+    /// Whether rows of a view that are stored like this have all that the query may read of them.
     pub fn can_read(&self, service: &str, layout: &ViewLayout) -> bool {
-        let table = |source: &QuerySource| layout.table(source.schema().field());
-        let is_own = |source: &QuerySource| *source.view.service == *service;
-        let mut has_columns = true;
-        self.visit(&mut |term| {
-            if let TermForm::Column(ColumnRef { source, name, .. }) = &term.form {
-                let source = &self.sources[*source];
-                has_columns &=
-                    !is_own(source) || table(source).is_some_and(|it| name == ROW || it.has(name));
+        self.missing_names(service, layout).is_empty()
+    }
+
+    /// The columns and tables that such rows lack, as a statement names them if each table's id is its source's number.
+    pub(crate) fn missing_names(&self, service: &str, layout: &ViewLayout) -> Vec<String> {
+        let mut missing = Vec::new();
+        for (number, source) in self.sources.iter().enumerate() {
+            if *source.view.service != *service {
+                continue;
             }
-        });
-        let has_words = |(source, column): (&QuerySource, &String)| {
-            !is_own(source) || table(source).is_some_and(|it| it.searched.contains(column))
-        };
-        let has_tables = self.sources.iter().all(|it| !is_own(it) || table(it).is_some());
-        has_columns && has_tables && self.searched().all(has_words)
+            let field = source.schema().field();
+            let Some(table) = layout.table(field) else {
+                missing.push(table_name(number as u64, field));
+                continue;
+            };
+            self.visit(&mut |term| {
+                if let Some(ColumnRef { source, name, .. }) = term.as_column()
+                    && *source == number
+                    && name != ROW
+                    && !table.has(name)
+                {
+                    missing.push(format!("t{number}.{name}"));
+                }
+            });
+            let lacks_words = |(searched, column): (&QuerySource, &String)| {
+                std::ptr::eq(searched, source) && !table.searched.contains(column)
+            };
+            if self.searched().any(lacks_words) {
+                missing.push(words_name(number as u64, field));
+            }
+        }
+        missing
     }
 
     /// The columns whose words it needs.

@@ -30,6 +30,8 @@ pub enum RecordKey<'a> {
     FeedEra(u64),
     /// PostgreSQL's timeline, as a node has seen it last.
     Timeline,
+    /// How far the audit has got.
+    Audit,
 }
 
 impl RecordKey<'_> {
@@ -60,6 +62,7 @@ impl RecordKey<'_> {
             Self::FeedEras => format!("{FEED_ERA_PREFIX}unended"),
             Self::FeedEra(id) => format!("{FEED_ERA_PREFIX}{id}"),
             Self::Timeline => " timeline".into(),
+            Self::Audit => " audit".into(),
         }
     }
 
@@ -75,6 +78,7 @@ impl RecordKey<'_> {
             Self::FeedEras => "stead.FeedEras",
             Self::FeedEra(_) => "stead.FeedEra",
             Self::Timeline => "stead.Timeline",
+            Self::Audit => "stead.AuditRecord",
         }
     }
 }

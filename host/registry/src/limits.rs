@@ -63,6 +63,8 @@ pub const VERIFY_NEWEST_JOURNALS: usize = 10_000;
 pub const VERIFY_NEWEST_MAX: Duration = Duration::from_secs(30);
 /// Journals of each type that are verified first, however long ago they were written.
 pub const VERIFY_JOURNALS_FIRST: usize = 100;
+/// The search for the newest journals ends where fewer than one of so many writers is of a type that it looks for.
+pub const VERIFY_WRITERS_PER_WANTED_MAX: usize = 20;
 /// Journals that are folded in one WebAssembly instance, one after the other.
 pub const VERIFY_JOURNALS_PER_INSTANCE_MAX: usize = 256;
 /// Journals that wait for a folding thread, and batches of events that wait in one.

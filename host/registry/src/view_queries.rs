@@ -73,6 +73,24 @@ pub fn scans(view: &ViewSchema) -> impl Iterator<Item = String> {
     })
 }
 
+/// What a deploy says about the live queries of a view that the writes of other callers wake.
+pub fn unkeyed(view: &ViewSchema) -> impl Iterator<Item = String> {
+    view.methods.iter().filter_map(|(name, method)| {
+        let ViewMethod::Query(DeclaredQuery { query, .. }) = method else { return None };
+        if !query.is_live() {
+            return None;
+        }
+        let tables = Vec::from_iter(query.query().unkeyed_tables()).join(" or ");
+        (!tables.is_empty()).then(|| {
+            format!(
+                "{}.{name} may run again after any change of {tables}, because no column there must equal a parameter \
+                 or a claim",
+                view.tables.service
+            )
+        })
+    })
+}
+
 /// The warnings of a deploy about SQL that PostgreSQL would refuse, or read in another way.
 pub fn doubts(view: &ViewSchema) -> Vec<String> {
     let service = &view.tables.service;
@@ -99,6 +117,6 @@ pub fn new_table(old: &ViewSchema, new: &ViewSchema) -> Option<String> {
             "{service} is rebuilt from its events; its old rows are served meanwhile"
         ));
     }
-    let lacks = "queries that need its new columns or words wait until it is filled";
+    let lacks = "requests that need its new columns or words wait until it is filled";
     (!old.layout.covers(&new.layout)).then(|| format!("{service} gets a new table; {lacks}"))
 }

@@ -14,17 +14,21 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::consumer::{EventOutlets, unread};
+use crate::audit::Audit;
+use crate::consumer::{ConsumerSink, EventOutlets};
 use crate::driver::{DrivenWork, WorkDriver, WorkKind};
 use crate::limits;
 use crate::reader::GroupReset;
-use crate::reader::group::ConsumerGroup;
+use crate::reader::group::GroupLoop;
 use crate::reader::notes::{ExportedGauges, GroupNotes};
 use crate::reader::operator::OperatorRequest;
 use crate::reader::shard_reader::ShardReader;
+use crate::reader::sink::EventSink;
+use crate::reader::stores::reader_name;
 use crate::reader::subscription::Subscription;
-use crate::view::Views;
+use crate::reader::unread;
 use crate::view::rebuild::{Rebuild, ViewGroups};
+use crate::view::{ViewSink, Views};
 use stead_common::clock::Instant;
 use stead_common::log::OPERATOR;
 use stead_common::telemetry::Metrics;
@@ -53,6 +57,7 @@ struct Inner {
     views: Views,
     view_groups: watch::Receiver<ViewGroups>,
     _rebuild: AbortOnDropHandle<()>,
+    _audit: DrivenWork,
     groups: Mutex<HashMap<Arc<str>, RunningGroup>>,
     goals: tokio::sync::Mutex<HashMap<Arc<str>, GroupGoal>>,
 }
@@ -79,11 +84,14 @@ impl Consumers {
         metrics: Metrics,
     ) -> Self {
         let (groups, view_groups) = watch::channel(ViewGroups::new());
+        let (comparisons, wanted) = watch::channel(None);
+        let audit = Audit::new(registry.clone(), journal.clone(), views.served.clone(), wanted);
         let rebuild = Rebuild {
             registry: registry.clone(),
             stores: views.stores.clone(),
             served: views.served.clone(),
             groups,
+            comparisons,
         };
         let inner = Arc::new(Inner {
             driver: driver.clone(),
@@ -98,6 +106,7 @@ impl Consumers {
                 "views",
                 rebuild.run(),
             )),
+            _audit: driver.drive(audit),
             groups: Mutex::default(),
             goals: Default::default(),
         });
@@ -272,10 +281,21 @@ impl Inner {
     fn start(&self, subscription: Subscription) -> RunningGroup {
         let (notes, _gauges) =
             GroupNotes::new(subscription.group.clone(), self.journal.clone(), &self.metrics);
+        let sink: Arc<dyn EventSink> = if subscription.table().is_some() {
+            Arc::new(ViewSink::new(self.views.clone(), notes.clone()))
+        } else {
+            Arc::new(ConsumerSink {
+                registry: self.registry.clone(),
+                journal: self.journal.clone(),
+                outlets: self.outlets.clone(),
+            })
+        };
+        let news = self.journal.feed_notifier().of_journal(&subscription.journal);
+        let name = reader_name(&subscription.group, subscription.table());
         let reader = ShardReader {
             subscription: subscription.clone(),
-            registry: self.registry.clone(),
-            outlets: self.outlets.clone(),
+            sink,
+            running: self.journal.running_readers().add(name, news),
             stores: self.views.stores.clone(),
             metrics: self.metrics.clone(),
             notes: notes.clone(),
@@ -286,8 +306,7 @@ impl Inner {
             code.mark_changed();
         }
         let (operator_requests, received) = mpsc::channel(limits::CONSUMER_ORDERS_MAX);
-        let (served, freshness) = (self.views.served.clone(), self.views.freshness.clone());
-        let group = ConsumerGroup::new(reader, code, served, freshness, received);
+        let group = GroupLoop::new(reader, code, received);
         RunningGroup {
             _work: self.driver.drive(group),
             _gauges,

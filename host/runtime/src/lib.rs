@@ -42,6 +42,8 @@ pub mod consumer;
 
 pub mod view;
 
+pub mod audit;
+
 pub mod groups;
 
 pub mod feed;

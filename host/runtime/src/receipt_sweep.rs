@@ -18,7 +18,7 @@ use crate::limits::{IDEMPOTENCY_KEPT, LIST_PAGE_MAX, RECEIPT_SWEEP_EVERY};
 use crate::topic::Topics;
 use stead_common::clock::{self, Instant};
 use stead_common::{JournalName, Repeater, Shard};
-use stead_journal::{Journal, StoreError};
+use stead_journal::{Journal, ReaderName, StoreError};
 use stead_registry::{Kind, Registry};
 
 pub use bulk_runs::{BulkRuns, OpenBulkRun};
@@ -182,7 +182,9 @@ impl<'a> PendingRepeaters<'a> {
 /// Whether the group has yet to pass an old event, for which it may have made calls already.
 async fn is_stalled(journal: &Journal, group: &str, now_ms: u64) -> Result<bool, StoreError> {
     let old_ms = now_ms.saturating_sub(GROUP_STALLED_AFTER.as_millis() as u64);
-    let positions = journal.group_positions(group).await?;
+    let name = ReaderName::of_consumer(group);
+    let positions =
+        journal.running_readers().positions(&name, journal.group_positions(group)).await?;
     let positions: HashMap<Shard, u64> = positions.iter().map(|it| (it.shard, it.offset)).collect();
     for end in journal.feed_ends().await? {
         let offset = positions.get(&end.shard).copied().unwrap_or(1);

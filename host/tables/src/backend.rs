@@ -22,6 +22,9 @@ pub enum ReadKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteKind {
     Durable,
+    /// Durable, and made of statements for rows, of which only the first is checked. None reads what an earlier one has
+    /// inserted, so they can be sent as one.
+    Step,
     /// A crash may undo it, but then also no later one stays.
     Repeatable,
     /// May take long.

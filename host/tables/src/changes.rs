@@ -185,17 +185,22 @@ impl ChangeList {
     }
 
     fn arrays(&self, kinds: &[SqlType]) -> String {
-        let arrays = kinds
-            .iter()
-            .zip(1..)
-            .map(|(kind, at)| format!("unnest(${at}::{}[])", self.dialect.type_name(*kind)));
-        let names = (1..=kinds.len()).map(|at| format!("v{at}"));
-        format!(
-            "ROWS FROM ({}) AS e ({})",
-            arrays.collect::<Vec<_>>().join(", "),
-            names.collect::<Vec<_>>().join(", ")
-        )
+        arrays(self.dialect, kinds, 1)
     }
+}
+
+/// The rows of a change in PostgreSQL, as the table `e`, from the parameter with the number `first` on.
+pub(crate) fn arrays(dialect: SqlDialect, kinds: &[SqlType], first: usize) -> String {
+    let arrays = kinds
+        .iter()
+        .zip(first..)
+        .map(|(kind, at)| format!("unnest(${at}::{}[])", dialect.type_name(*kind)));
+    let names = (1..=kinds.len()).map(|at| format!("v{at}"));
+    format!(
+        "ROWS FROM ({}) AS e ({})",
+        arrays.collect::<Vec<_>>().join(", "),
+        names.collect::<Vec<_>>().join(", ")
+    )
 }
 
 /// `?` in the text stands for the next parameter.

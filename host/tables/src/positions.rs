@@ -145,7 +145,7 @@ impl QueryDatabase {
         });
         rows::add_changes(&mut changes, table, rows);
         // Also if no row changes: events may cancel each other out, and some of them may be trimmed once this has returned.
-        self.write(WriteKind::Durable, changes).await
+        self.write(WriteKind::Step, changes).await
     }
 
     /// Why the database refuses this row, if it does. Stores nothing.

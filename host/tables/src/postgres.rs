@@ -1,5 +1,6 @@
 //! The tables in PostgreSQL.
 
+mod step;
 mod values;
 
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use async_trait::async_trait;
 use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use sqlx::postgres::PgArguments;
 use sqlx::{AssertSqlSafe, Executor, PgConnection, Row};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -24,7 +26,7 @@ use crate::limits::{
 };
 use stead_common::config::Secret;
 use stead_journal::OpenError;
-use stead_journal::postgres::{ConnectionPool, Database, reason};
+use stead_journal::postgres::{ConnectionPool, Database, is_demotion, reason};
 use stead_query::{QueryRows, SqlDialect, SqlStatement};
 
 /// Tables grow fast, and the best plan depends on the values. So each statement is planned, with all means.
@@ -109,8 +111,8 @@ impl PgTables {
         work: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<T, sqlx::Error>>
         + Send
         + 'static,
-    ) -> Result<T, TableError> {
-        let closed = || TableError::Unavailable("the node is stopping".into());
+    ) -> Result<T, sqlx::Error> {
+        let closed = || sqlx::Error::Io(std::io::Error::other("the node is stopping"));
         let (pool, permits) = self.pools[kind as usize].clone();
         let (permit, dialect) =
             (permits.acquire_owned().await.map_err(|_| closed())?, self.dialect.clone());
@@ -125,7 +127,7 @@ impl PgTables {
             }
             done
         });
-        Ok(task.await.map_err(|_| closed())??)
+        task.await.map_err(|_| closed())?
     }
 }
 
@@ -183,6 +185,9 @@ async fn write(
     kind: WriteKind,
     changes: Vec<TableChange>,
 ) -> Result<bool, sqlx::Error> {
+    if kind == WriteKind::Step && changes.first().is_some_and(|first| first.is_checked) {
+        return step::write(connection, dialect, changes).await;
+    }
     let is_repeatable = kind == WriteKind::Repeatable;
     connection
         .execute(if is_repeatable { "BEGIN; SET LOCAL synchronous_commit = off" } else { "BEGIN" })
@@ -190,7 +195,9 @@ async fn write(
     let changed = async {
         for TableChange { text, kinds, rows, is_checked } in changes {
             let count = rows.len() as u64;
-            let arguments = values::arrays(dialect, &kinds, rows).map_err(sqlx::Error::Encode)?;
+            let mut arguments = PgArguments::default();
+            values::add_arrays(&mut arguments, dialect, &kinds, rows)
+                .map_err(sqlx::Error::Encode)?;
             let query =
                 sqlx::query_with(AssertSqlSafe(text), arguments).persistent(!kinds.is_empty());
             if query.execute(&mut *connection).await?.rows_affected() != count && is_checked {
@@ -225,9 +232,16 @@ impl TableBackend for PgTables {
         bytes_max: usize,
     ) -> Result<QueryRows, TableError> {
         let dialect = self.dialect().await?;
-        let read =
-            self.run(kind, move |it| Box::pin(read(it, dialect, statement, bytes_max))).await?;
-        read.ok_or(TableError::OutOfRange)
+        let attempt = |statement| {
+            self.run(kind, move |connection| {
+                Box::pin(read(connection, dialect, statement, bytes_max))
+            })
+        };
+        let rows = match attempt(statement.clone()).await {
+            Err(error) if is_demotion(&error) => attempt(statement).await?,
+            rows => rows?,
+        };
+        rows.ok_or(TableError::OutOfRange)
     }
 
     async fn write(&self, kind: WriteKind, changes: Vec<TableChange>) -> Result<(), TableError> {

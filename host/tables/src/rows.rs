@@ -12,6 +12,7 @@ use crate::changes::{CellRows, ChangeList, OwnRow, int, select};
 use crate::database::QueryDatabase;
 use crate::error::TableError;
 use crate::limits::{VIEW_ROWS_READ_AT_ONCE, VIEW_STEP_ROW_BYTES_MAX};
+use stead_journal::ChangedRow;
 use stead_query::SqlType::{Int, Text};
 use stead_query::{
     APPENDED, ENTITY_ID, POSITION, ROW, RowCells, SqlType, SqlValue, TableLayout, ViewLayout,
@@ -44,6 +45,8 @@ pub struct RowWrite {
     words: Option<BTreeSet<(String, String)>>,
     appended: u64,
     is_stored: bool,
+    /// None if nothing is stored, or if it was not read.
+    old: Option<StoredViewRow>,
 }
 
 impl NewViewRow {
@@ -114,8 +117,15 @@ impl RowWrite {
         (new, is_reset): (Option<NewViewRow>, bool),
     ) -> Option<Self> {
         let is_stored = stored.is_some();
-        let mut write =
-            Self { entity_id, new, kept: Vec::new(), words: None, appended: 0, is_stored };
+        let mut write = Self {
+            entity_id,
+            new,
+            kept: Vec::new(),
+            words: None,
+            appended: 0,
+            is_stored,
+            old: stored.cloned(),
+        };
         let (Some(new), Some(stored), false) = (&write.new, stored, is_reset) else {
             return (is_stored || write.new.is_some()).then_some(write);
         };
@@ -160,11 +170,53 @@ impl RowWrite {
             words: Some(BTreeSet::new()),
             appended,
             is_stored: false,
+            old: None,
         }
     }
 
     pub fn deletion(entity_id: String) -> Self {
-        Self { entity_id, new: None, kept: Vec::new(), words: None, appended: 0, is_stored: true }
+        Self {
+            entity_id,
+            new: None,
+            kept: Vec::new(),
+            words: None,
+            appended: 0,
+            is_stored: true,
+            old: None,
+        }
+    }
+
+    /// The entities' rows before and after these writes, without the appended ones that stay.
+    pub fn changed_rows(
+        writes: &[Self],
+        layout: &ViewLayout,
+        kind: &MessageDescriptor,
+    ) -> Vec<ChangedRow> {
+        let mut without_words = layout.clone();
+        without_words.tables.iter_mut().for_each(|table| table.searched.clear());
+        let mut changed = Vec::new();
+        for write in writes {
+            let cells = |old: &StoredViewRow| {
+                NewViewRow::of(&without_words, kind, old.message.clone(), &mut Vec::new())
+            };
+            let old = write.old.as_ref().map(cells);
+            for (at, table) in layout.tables.iter().enumerate() {
+                let known = old.iter().chain(&write.new).filter_map(|row| row.tables.get(at));
+                let unread = write.deletes_unread_rows(table).then_some(None);
+                for row in known.flatten().map(Some).chain(unread) {
+                    let hashes = table.hashes(&write.entity_id, row);
+                    changed.push(ChangedRow { table: table.field, hashes });
+                }
+            }
+        }
+        changed.sort_unstable();
+        changed.dedup();
+        changed
+    }
+
+    fn deletes_unread_rows(&self, table: &TableLayout) -> bool {
+        let is_cleared = self.is_stored && self.words.is_none();
+        is_cleared && self.old.as_ref().is_none_or(|old| table.is_appended && old.appended > 0)
     }
 }
 

@@ -3,6 +3,7 @@
 mod agreement;
 mod answers;
 mod copies;
+mod live;
 mod plans;
 mod postgres_answers;
 mod steps;

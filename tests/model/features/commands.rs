@@ -50,6 +50,7 @@ pub const FEATURE: Feature = Feature {
 /// Writes so many marks, in one command if the entity is event-sourced.
 fn write(world: &mut World, arguments: &[&str]) {
     let is_value = kind_and_id(arguments[0]).0.is_value;
+    super::views::follow_row(world, arguments[0]);
     write_in_commands_of(if is_value { 1 } else { usize::MAX }, world, arguments);
     // After most writes the views may fall behind.
     if arguments[1] == "3" {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
+use tokio::sync::watch;
 
 use crate::expected::{self, Kind, brief, kind_and_id};
 use crate::nodes::{Request, Response, items, text, words};
@@ -23,7 +24,10 @@ pub const FEATURE: Feature = Feature {
     ],
     pairs: &[("poison", "skip-poison")],
     calm: |_| {},
-    invariants: &[Invariant { name: "a row is the fold of the present life", check: rows }],
+    invariants: &[
+        Invariant { name: "a row is the fold of the present life", check: rows },
+        Invariant { name: "a live query misses no change", check: live_rows },
+    ],
 };
 
 fn is_poison(mark: &str) -> bool {
@@ -73,6 +77,40 @@ pub fn read_fresh(world: &mut World, name: &str, mark: &str) {
         let text = format!("has written {mark}, and has the row {}", row.body);
         world.blame(name, "a fresh query sees every acknowledged write", &text);
     }
+}
+
+/// Opens a live query of the entity's row, unless one is open.
+pub fn follow_row(world: &mut World, name: &str) {
+    let is_open = world.live_rows.get(name).is_some_and(|shown| shown.has_changed().is_ok());
+    if is_open || !["log", "card"].contains(&kind_and_id(name).0.journal) {
+        return;
+    }
+    let client = world.nodes.host().services.clone();
+    let path = format!("/live-rows/{name}");
+    let (results, shown) = watch::channel(Value::Null);
+    world.live_rows.insert(name.into(), shown);
+    world.nodes.runtime.spawn(async move {
+        let Ok(mut lines) = client.try_lines(&path, &[]).await else { return };
+        while let Some(line) = lines.read().await {
+            if let Ok(row) = serde_json::from_str(&line) {
+                results.send_replace(row);
+            }
+        }
+    });
+}
+
+fn live_rows(world: &mut World) -> Vec<String> {
+    let mut faults = Vec::new();
+    for (name, shown) in &world.live_rows {
+        let (kind, id) = kind_and_id(name);
+        let Some(view) = kind.view else { continue };
+        let row = world.nodes.attempt(&Request::call(&format!("{view}/Get"), json!({"id": id})));
+        let row = if row.status == 404 { Value::Null } else { row.body };
+        if shown.has_changed().is_ok() && *shown.borrow() != row {
+            faults.push(format!("{name} has the row {row}, and shows {}", *shown.borrow()));
+        }
+    }
+    faults
 }
 
 fn rows(world: &mut World) -> Vec<String> {

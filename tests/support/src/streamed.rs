@@ -20,14 +20,23 @@ pub struct StreamedLines {
 impl Client {
     /// Asks for an answer that streams, with further headers.
     pub async fn lines(&self, path: &str, headers: &[(&str, &str)]) -> StreamedLines {
+        let lines = tokio::time::timeout(PATIENCE, self.try_lines(path, headers)).await;
+        lines.expect("a head in time").expect("an answer")
+    }
+
+    /// The same for a host that may be gone.
+    pub async fn try_lines(
+        &self,
+        path: &str,
+        headers: &[(&str, &str)],
+    ) -> anyhow::Result<StreamedLines> {
         let mut request = Request::get(format!("{}{path}", self.base()));
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
         let request = request.body(Full::default()).expect("a request");
-        let response = tokio::time::timeout(PATIENCE, self.open(request)).await;
-        let (head, body) = response.expect("a head in time").expect("an answer").into_parts();
-        StreamedLines { status: head.status, headers: head.headers, body, text: String::new() }
+        let (head, body) = self.open(request).await.map_err(anyhow::Error::msg)?.into_parts();
+        Ok(StreamedLines { status: head.status, headers: head.headers, body, text: String::new() })
     }
 }
 

@@ -59,6 +59,7 @@ const LAYERS: &[(&str, u32)] = &[
     ("reader", 3),
     ("consumer", 3),
     ("view", 3),
+    ("audit", 3),
     ("groups", 3),
     ("feed", 3),
     ("upgrade", 3),

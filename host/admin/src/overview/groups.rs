@@ -7,6 +7,7 @@ use crate::overview::finding::{Finding, FoundCount};
 use crate::overview::waiting;
 use stead_common::{Seq, Status, text};
 use stead_runtime::groups::GroupStatus;
+use stead_runtime::view::is_delayed;
 
 const LIST: &str = "stead consumers list";
 const PAGE: &str = "consumers";
@@ -99,8 +100,9 @@ fn unread_events(status: &GroupStatus) -> Option<Finding> {
 
 fn of_laggards(status: &GroupStatus) -> Option<Finding> {
     let group = &*status.group;
-    let worst = status.laggards.iter().max_by_key(|laggard| laggard.tries)?;
-    let count = FoundCount { found: status.laggards.len(), is_minimum: status.more_laggards };
+    let failing = status.laggards.iter().filter(|laggard| !is_delayed(laggard));
+    let worst = failing.clone().max_by_key(|laggard| laggard.tries)?;
+    let count = FoundCount { found: failing.count(), is_minimum: status.more_laggards };
     let entities = count.of("entity", "entities");
     let finding = if worst.tries >= BLOCKED_CONSUMER_ATTEMPTS_MIN {
         Finding::problem("blocked_consumer", format!("{group} is blocked for {entities}"))
@@ -159,6 +161,7 @@ mod tests {
             has_fault: false,
             is_progress_unknown: false,
             behind: 7,
+            audit: None,
             gaps: 0,
             laggards: Vec::new(),
             more_laggards: false,

@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use crate::commit::batch::Batch;
 use crate::commit::promise::Commit;
 use crate::error::StoreError;
+use crate::feed_notifier::{FeedNotifier, UnsettledWrites};
 use crate::store::{Fence, Store};
 use stead_common::Address;
 use stead_common::clock::{self, Instant};
@@ -22,6 +23,7 @@ struct Flight {
     response: BoxFuture<'static, Result<Vec<Fence>, StoreError>>,
     sent: Instant,
     needs_pause: bool,
+    unsettled: UnsettledWrites,
 }
 
 /// A batch with the store's response.
@@ -30,6 +32,7 @@ pub struct AnsweredBatch {
     pub result: Result<Vec<Fence>, StoreError>,
     pub sent: Instant,
     pub needs_pause: bool,
+    pub unsettled: UnsettledWrites,
 }
 
 impl Flights {
@@ -38,12 +41,19 @@ impl Flights {
     }
 
     /// The commit makes progress only during [`answered`](Self::answered).
-    pub fn send(&mut self, store: Arc<dyn Store>, batch: Batch, needs_pause: bool) {
+    pub fn send(
+        &mut self,
+        store: Arc<dyn Store>,
+        notifier: &FeedNotifier,
+        batch: Batch,
+        needs_pause: bool,
+    ) {
+        let unsettled = notifier.unsettled(batch.writes.iter().map(|write| write.fence.shard));
         let batch = Arc::new(batch);
         let lent = batch.clone();
         let response =
             Box::pin(async move { store.commit(&lent.writes, &lent.shard_writes).await });
-        self.0.push(Flight { batch, response, sent: clock::now(), needs_pause });
+        self.0.push(Flight { batch, response, sent: clock::now(), needs_pause, unsettled });
     }
 
     /// Waits for the next response. Dropping this future ends no commit.
@@ -57,11 +67,11 @@ impl Flights {
             Poll::Pending
         })
         .await;
-        let Flight { batch, response, sent, needs_pause } = self.0.remove(index);
+        let Flight { batch, response, sent, needs_pause, unsettled } = self.0.remove(index);
         // It had the only other reference to the batch.
         drop(response);
         let batch = Arc::into_inner(batch).unwrap_or_default();
-        AnsweredBatch { batch, result, sent, needs_pause }
+        AnsweredBatch { batch, result, sent, needs_pause, unsettled }
     }
 
     /// Gives up the commits, and returns their batches, whose outcomes stay unknown.

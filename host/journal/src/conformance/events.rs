@@ -343,3 +343,15 @@ pub async fn keeps_a_large_snapshot_beside_others(mut fixture: impl Fixture) {
     let earlier = store.load(&a, Some(Seq(4))).await.unwrap().snapshot;
     assert_eq!(earlier, Some(Snapshot { seq: Seq(2), state: small }));
 }
+
+pub async fn reads_the_first_events_of_several_entities(mut fixture: impl Fixture) {
+    fixture.commit(&[write("a", 0, 2), write("b", 0, 5), write("c", 0, 1)]).await;
+    let addresses = ["b", "none", "a", "c"].map(|id| Address::new("carts", id));
+    let read = async |bytes_max| {
+        let pages = fixture.store().first_events(&addresses, 3, bytes_max).await.unwrap();
+        pages.iter().map(|page| (numbers(&page.events), page.more)).collect::<Vec<_>>()
+    };
+    let all = [(vec![1, 2, 3], true), (vec![], false), (vec![1, 2], false), (vec![1], false)];
+    assert_eq!(read(10_000).await, all);
+    assert_eq!(read(1).await, [(vec![1], true)]);
+}

@@ -229,3 +229,45 @@ pub async fn forgets_a_group(mut fixture: impl Fixture) {
     }
     fixture.shard_writes([ShardChange::Checkpoint(step(3, 4))]).await;
 }
+
+pub async fn feeds_the_events_of_one_journal_in_pages_of_any_size(mut fixture: impl Fixture) {
+    let game = |id, after, count| EntityWrite {
+        address: Address::new("games", id),
+        ..write(id, after, count)
+    };
+    fixture.commit(&[write("a", 0, 70), game("y", 0, 2), write("b", 0, 3), game("x", 0, 1)]).await;
+    fixture.commit(&[write("a", 70, 9), game("y", 2, 2), write("b", 3, 12)]).await;
+    let store = fixture.store();
+    let all = feed(store, 1).await;
+    for journal in ["games", "carts", "none"] {
+        for (limit, bytes_max) in [(1, 1_000), (2, 1_000), (7, 1), (500, 60), (500, 100_000)] {
+            let mut read = FeedRead { shard: SHARD, from_offset: 1, limit };
+            let mut entries = Vec::new();
+            loop {
+                let found = store
+                    .journal_pages(&journal.into(), &[read], bytes_max)
+                    .await
+                    .unwrap()
+                    .remove(0);
+                assert!(found.page.entries.len() <= limit);
+                if found.page.next_offset > read.from_offset {
+                    let last = found.other.as_ref().or(found.page.entries.last()).unwrap();
+                    let stored = &all[found.page.next_offset as usize - 2];
+                    assert_eq!(FeedEntry { event: stored.event.clone(), ..last.clone() }, *stored);
+                } else {
+                    assert!(found.is_last);
+                }
+                read.from_offset = found.page.next_offset;
+                entries.extend(found.page.entries);
+                if found.is_last {
+                    break;
+                }
+            }
+            let own = all.iter().filter(|entry| entry.address.journal.as_str() == journal);
+            assert!(own.eq(&entries), "{journal}, {limit}, {bytes_max}: {}", told(&entries));
+            assert_eq!(read.from_offset, 100);
+        }
+    }
+    store.commit(&[write("c", 0, 2)], &[]).await.unwrap();
+    assert_eq!(store.commit_end(SHARD), Some(102));
+}

@@ -76,6 +76,8 @@ pub const STORE_PRUNE_AT_ONCE_MAX: usize = 256;
 /// connection sooner.
 pub const STORE_READ_CHECKED_WITHIN: Duration = Duration::from_millis(10);
 pub const STORE_COMMIT_CHECKED_WITHIN: Duration = Duration::from_millis(500);
+/// The same for a read whose response will show whether the server takes writes.
+pub const STORE_TOLD_READ_CHECKED_WITHIN: Duration = Duration::from_secs(2);
 /// A pool closes connections that were idle for this long, except its last. A pooler can then give
 /// them to other nodes.
 pub const STORE_POOL_IDLE_MAX: Duration = Duration::from_secs(10);

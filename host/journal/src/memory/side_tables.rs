@@ -406,6 +406,10 @@ impl FeedStore for MemoryStore {
         Ok(page)
     }
 
+    fn commit_end(&self, _feed: Shard) -> Option<u64> {
+        Some(self.state().ok()?.feed.len() as u64 + 1)
+    }
+
     async fn writers(
         &self,
         _shard: Shard,

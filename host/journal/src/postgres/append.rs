@@ -43,6 +43,9 @@ impl Inner {
         self.refuse_if_closed()?;
         let Some(first) = batch.parts.first() else { return Ok(Vec::new()) };
         let mut lane = self.free_lane(first.fence.shard).await;
+        for part in &batch.parts {
+            self.owned_shards.set_commit_end(part.fence.shard, 0);
+        }
         self.send(&mut lane, &batch).await
     }
 
@@ -138,6 +141,7 @@ impl Inner {
         }
         for (fence, next_offset) in &reply.stored {
             self.owned_shards.set_stored_end(fence.shard, *next_offset);
+            self.owned_shards.set_commit_end(fence.shard, *next_offset);
         }
         let is_stored = |fence: &Fence| reply.stored.iter().any(|(stored, _)| stored == fence);
         let missing = batch.parts.iter().map(|part| part.fence).filter(|fence| !is_stored(fence));

@@ -54,7 +54,16 @@ pub struct Database {
 pub struct PgSession {
     pub backend: Option<PgBackend>,
     timeline: Option<String>,
+    /// Each response shows whether the server still takes writes. A pooler need not pass that on.
+    pub tells_read_only: bool,
     wire: PgWire,
+}
+
+impl PgSession {
+    /// Whether the server has said that it takes no more writes.
+    pub fn is_read_only(&self) -> bool {
+        self.tells_read_only && self.wire.is_read_only()
+    }
 }
 
 type Connected = Result<(PgConnection, PgSession), sqlx::Error>;
@@ -108,9 +117,9 @@ impl Database {
         })
     }
 
-    /// False if the connection is closed, or if a newer one has led to a promoted standby.
+    /// False if the connection is closed or read-only, or if a newer one has led to a promoted standby.
     pub(super) fn may_use(&self, session: &PgSession) -> bool {
-        session.wire.is_open() && !self.is_superseded(session)
+        session.wire.is_open() && !session.is_read_only() && !self.is_superseded(session)
     }
 
     /// That of the newest connection.
@@ -217,7 +226,8 @@ impl Database {
         let backend = session::backend(&mut connection).await?;
         let timeline = session::timeline(&mut connection).await?;
         self.servers.timeline.send_replace(timeline.clone());
-        Ok((connection, PgSession { backend, timeline, wire }))
+        let tells_read_only = !is_pooled && wire.tells_read_only();
+        Ok((connection, PgSession { backend, timeline, tells_read_only, wire }))
     }
 
     async fn in_time<T>(

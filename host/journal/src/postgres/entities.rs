@@ -132,6 +132,58 @@ impl EntityStore for PgStore {
         Ok(page)
     }
 
+    async fn first_events(
+        &self,
+        addresses: &[Address],
+        limit: usize,
+        bytes_max: usize,
+    ) -> Result<Vec<EventPage>, StoreError> {
+        let statement = concat!(
+            "SELECT p.seq, p.at_ms, p.type, p.data, p.place FROM (SELECT n.place, r.*, \
+                sum(octet_length(r.type) + octet_length(r.data)) \
+                OVER (ORDER BY n.place, r.seq ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before \
+             FROM unnest($1::int[], $2::bytea[], $3::bytea[]) WITH ORDINALITY AS n (shard_id, journal, id, place), \
+             LATERAL (SELECT ",
+            first!(),
+            " AS first OFFSET 0) e, LATERAL (SELECT j.seq, j.at_ms, j.type, j.data FROM journal j \
+                WHERE j.shard_id = n.shard_id AND j.journal = n.journal AND j.id = n.id AND j.seq >= e.first \
+                ORDER BY j.seq LIMIT $5) r \
+             ) p WHERE p.before IS NULL OR p.before < $6 ORDER BY p.place, p.seq",
+        );
+        let shard_of = |address: &Address| self.0.owned_shards.shard_of(address).0 as i32;
+        let query = sqlx::query(statement)
+            .bind(addresses.iter().map(shard_of).collect::<Vec<_>>())
+            .bind(
+                addresses
+                    .iter()
+                    .map(|address| address.journal.as_str().as_bytes())
+                    .collect::<Vec<_>>(),
+            )
+            .bind(
+                addresses.iter().map(|address| address.id.as_str().as_bytes()).collect::<Vec<_>>(),
+            )
+            .bind(1i64)
+            .bind(number(limit.max(1) as u64))
+            .bind(number(bytes_max as u64));
+        let mut pages = vec![EventPage { events: Vec::new(), more: false }; addresses.len()];
+        let mut bytes = 0;
+        for row in rows(&self.0.listers, query).await? {
+            let place = get::<i64>(&row, 4)? as usize;
+            let Some(page) = pages.get_mut(place - 1) else { break };
+            let seq = Seq(get::<i64>(&row, 0)? as u64);
+            let at_ms = get::<i64>(&row, 1)? as u64;
+            let event = message(&row, 2)?;
+            bytes += event.size();
+            page.events.push(StoredEvent { seq, at_ms, event });
+            page.more = page.events.len() >= limit || bytes >= bytes_max;
+            if bytes >= bytes_max {
+                pages.truncate(place);
+                break;
+            }
+        }
+        Ok(pages)
+    }
+
     async fn receipt(
         &self,
         address: &Address,

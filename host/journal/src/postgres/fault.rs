@@ -51,6 +51,11 @@ impl Unusable {
     }
 }
 
+/// Whether the server of an open connection has been made read-only. A new connection may find the next primary.
+pub fn is_demotion(error: &sqlx::Error) -> bool {
+    Unusable::of(error).is_some_and(|cause| !cause.is_passing && cause.problem == TAKES_NO_WRITES)
+}
+
 pub fn has_code(error: &sqlx::Error, code: &str) -> bool {
     error.as_database_error().and_then(|error| error.code()).is_some_and(|found| found == code)
 }

@@ -8,10 +8,13 @@ use async_trait::async_trait;
 
 use crate::error::StoreError;
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{changed, get, message, rows, shard_numbers, text};
-use crate::store::{FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, Laggard, WritersPage};
-use crate::stored_row::{StoredRow, laggard, number, position, writers_page};
-use stead_common::{Epoch, Fence, Seq, Shard};
+use crate::postgres::journal_pages;
+use crate::postgres::query::{changed, get, rows, shard_numbers, text};
+use crate::store::{
+    FeedPage, FeedRead, FeedStore, GroupPosition, JournalPage, Laggard, WritersPage,
+};
+use crate::stored_row::{laggard, number, position, writers_page};
+use stead_common::{Epoch, Fence, JournalName, Shard};
 
 /// Reads the lowest possible end of each feed and its events in one snapshot of the database, so no event below that end can
 /// appear later.
@@ -74,17 +77,10 @@ impl FeedStore for PgStore {
             while let Some(row) = rows.next_if(|row| get::<i64>(row, 8).is_ok_and(|it| it == place))
             {
                 end = end.max(get::<i64>(row, 0)? as u64);
-                let Some(offset) = get::<Option<i64>>(row, 1)? else { continue };
-                let event = message(row, 6)?;
-                bytes += event.size();
-                page.next_offset = offset as u64 + 1;
-                page.entries.push(FeedEntry {
-                    offset: offset as u64,
-                    address: row.address(2)?,
-                    seq: Seq(get::<i64>(row, 4)? as u64),
-                    at_ms: get::<i64>(row, 5)? as u64,
-                    event,
-                });
+                let Some(entry) = journal_pages::entry(row)? else { continue };
+                bytes += entry.event.size();
+                page.next_offset = entry.offset + 1;
+                page.entries.push(entry);
             }
             let is_cut = bytes >= bytes_max && !page.entries.is_empty();
             let is_last = page.entries.len() < read.limit.max(1) && !is_cut;
@@ -97,6 +93,20 @@ impl FeedStore for PgStore {
             }
         }
         Ok(pages)
+    }
+
+    async fn journal_pages(
+        &self,
+        journal: &JournalName,
+        reads: &[FeedRead],
+        bytes_max: usize,
+    ) -> Result<Vec<JournalPage>, StoreError> {
+        journal_pages::read(&self.0.feeders, journal, reads, bytes_max).await
+    }
+
+    fn commit_end(&self, feed: Shard) -> Option<u64> {
+        let end = self.0.owned_shards.commit_end(feed);
+        (end > 0).then_some(end as u64)
     }
 
     async fn writers(

@@ -14,7 +14,9 @@ use sqlx::{Connection, Execute, PgConnection, Postgres};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout_at};
 
-use crate::limits::{STORE_POOL_IDLE_MAX, STORE_READ_CHECKED_WITHIN};
+use crate::limits::{
+    STORE_POOL_IDLE_MAX, STORE_READ_CHECKED_WITHIN, STORE_TOLD_READ_CHECKED_WITHIN,
+};
 use crate::postgres::database::{Database, pause};
 use crate::postgres::fault::{self, Unusable};
 use crate::postgres::slot::ConnectionSlot;
@@ -60,9 +62,14 @@ impl SlotLoan<'_> {
         slot.answered(deadline, statement).await.unwrap_or_else(|| Err(fault::no_answer()))
     }
 
+    /// Whether the server has turned out to be no primary any more, so that its response may be outdated.
+    fn is_demoted(&self) -> bool {
+        self.slot.as_ref().is_some_and(ConnectionSlot::is_read_only)
+    }
+
     fn put_back(mut self, connection: PgConnection) {
         if let Some(slot) = &mut self.slot {
-            slot.put_back(connection);
+            slot.put_back_answered(connection);
         }
     }
 }
@@ -96,9 +103,11 @@ impl ConnectionPool {
         let arguments = query.take_arguments().map_err(sqlx::Error::Encode)?.unwrap_or_default();
         let text = query.sql();
         loop {
-            let (loan, mut connection) = self.lend(deadline).await?;
+            let (loan, mut connection) =
+                self.lend(deadline, STORE_TOLD_READ_CHECKED_WITHIN).await?;
             let query: PgQuery<'_> = sqlx::query_with(text.clone(), arguments.clone());
             match loan.answered(deadline, query.fetch_all(&mut connection)).await {
+                _ if loan.is_demoted() => {}
                 Ok(rows) => {
                     loan.put_back(connection);
                     return Ok(rows);
@@ -116,7 +125,7 @@ impl ConnectionPool {
         most: Duration,
     ) -> Result<Vec<PgRow>, sqlx::Error> {
         let deadline = clock::now() + most;
-        let (loan, mut connection) = self.lend(deadline).await?;
+        let (loan, mut connection) = self.lend(deadline, STORE_READ_CHECKED_WITHIN).await?;
         let rows = loan.answered(deadline, query.fetch_all(&mut connection)).await?;
         connection.shrink_buffers();
         loan.put_back(connection);
@@ -126,22 +135,27 @@ impl ConnectionPool {
     /// The number of rows that a statement has changed.
     pub async fn execute(&self, query: PgQuery<'_>, most: Duration) -> Result<u64, sqlx::Error> {
         let deadline = clock::now() + most;
-        let (loan, mut connection) = self.lend(deadline).await?;
+        let (loan, mut connection) = self.lend(deadline, STORE_READ_CHECKED_WITHIN).await?;
         let done = loan.answered(deadline, query.execute(&mut connection)).await?;
         loan.put_back(connection);
         Ok(done.rows_affected())
     }
 
     /// Lends a connection for several statements, which must leave no transaction open. An error of the database keeps the
-    /// connection.
+    /// connection. Fails if the server says meanwhile that it takes no more writes.
     pub async fn run<T>(
         &self,
         wait_max: Duration,
         work_max: Duration,
         work: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<T, sqlx::Error>>,
     ) -> Result<T, sqlx::Error> {
-        let (loan, mut connection) = self.lend(clock::now() + wait_max).await?;
+        let (loan, mut connection) =
+            self.lend(clock::now() + wait_max, STORE_TOLD_READ_CHECKED_WITHIN).await?;
         let done = loan.answered(clock::now() + work_max, work(&mut connection)).await;
+        if loan.is_demoted() {
+            self.close_idle(0, Duration::ZERO).await;
+            return Err(Unusable::lasting(fault::TAKES_NO_WRITES));
+        }
         if !done.as_ref().is_err_and(|error| fault::of(error) == fault::PgFault::Unknown) {
             loan.put_back(connection);
         }
@@ -161,15 +175,19 @@ impl ConnectionPool {
         }
     }
 
+    /// `told_within` is for a connection whose responses show whether the server takes writes.
     fn lend(
         &self,
         deadline: Instant,
+        told_within: Duration,
     ) -> BoxFuture<'_, Result<(SlotLoan<'_>, PgConnection), sqlx::Error>> {
         let working = async move {
             loop {
                 let mut loan = SlotLoan { pool: self, slot: Some(self.idle_slot().await?) };
+                let is_told = loan.slot.as_ref().is_some_and(ConnectionSlot::tells_read_only);
+                let within = if is_told { told_within } else { STORE_READ_CHECKED_WITHIN };
                 if let Some(slot) = &mut loan.slot
-                    && let Some(connection) = slot.reuse(STORE_READ_CHECKED_WITHIN).await
+                    && let Some(connection) = slot.reuse(within).await
                 {
                     return Ok((loan, connection));
                 }

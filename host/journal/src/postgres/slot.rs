@@ -83,6 +83,24 @@ impl ConnectionSlot {
         self.session.as_ref().is_some_and(|session| self.database.is_superseded(session))
     }
 
+    /// Whether each response shows that the server still takes writes, so that a read need not ask before.
+    pub fn tells_read_only(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.tells_read_only)
+    }
+
+    /// Whether the last response came from a server that takes no more writes.
+    pub fn is_read_only(&self) -> bool {
+        self.session.as_ref().is_some_and(PgSession::is_read_only)
+    }
+
+    /// As [`put_back`](Self::put_back), just after a response.
+    pub fn put_back_answered(&mut self, connection: PgConnection) {
+        if self.tells_read_only() {
+            self.checked = clock::now();
+        }
+        self.put_back(connection);
+    }
+
     pub fn put_back(&mut self, connection: PgConnection) {
         self.connection = Some(connection);
     }

@@ -4,18 +4,21 @@
 //! table `feed` has the offsets, and segments have the events.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use sqlx::sqlite::SqliteRow;
 
 use crate::error::StoreError;
-use crate::limits::FEED_SEGMENTS_AT_ONCE;
+use crate::limits::{FEED_SEGMENTS_AT_ONCE, SINGLE_FEED_OFFSETS_PER_EVENT_MAX};
 use crate::sqlite::inner::{Inner, SqliteStore};
-use crate::sqlite::readers::{get, json_list, segment};
+use crate::sqlite::readers::{SqliteQuery, get, json_list, segment};
 use crate::sqlite::segment::{PackedEvent, unseal};
-use crate::store::{FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
+use crate::store::{
+    FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, JournalPage, Laggard, WritersPage,
+};
 use crate::stored_row::{StoredRow, laggard, number, position, writers_page};
-use stead_common::{Address, Seq, Shard};
+use stead_common::{Address, JournalName, Seq, Shard};
 
 /// The inner select has no event data, so data beyond the page is never read.
 const FEED: &str = "\
@@ -23,6 +26,17 @@ SELECT u.off, u.entity, u.seq, e.journal, e.id, j.at_ms, j.type, j.data FROM (
     SELECT off, entity, seq FROM feed WHERE off >= ?1
     UNION ALL
     SELECT off, entity, seq FROM journal WHERE off >= ?1
+    ORDER BY off LIMIT ?2 + 0
+) u LEFT JOIN entity e ON e.no = u.entity LEFT JOIN journal j ON j.off = u.off";
+
+/// The same for one journal, and below the offset `?3`.
+const JOURNAL_FEED: &str = "\
+SELECT u.off, u.entity, u.seq, e.journal, e.id, j.at_ms, j.type, j.data FROM (
+    SELECT off, entity, seq FROM feed f WHERE off >= ?1 AND off < ?3
+        AND (SELECT o.journal FROM entity o WHERE o.no = f.entity) = ?4
+    UNION ALL
+    SELECT off, entity, seq FROM journal t WHERE off >= ?1 AND off < ?3
+        AND (SELECT o.journal FROM entity o WHERE o.no = t.entity) = ?4
     ORDER BY off LIMIT ?2 + 0
 ) u LEFT JOIN entity e ON e.no = u.entity LEFT JOIN journal j ON j.off = u.off";
 
@@ -55,36 +69,49 @@ impl FeedStore for SqliteStore {
         bytes_max: usize,
     ) -> Result<FeedPage, StoreError> {
         let from = from_offset.max(1);
-        let found = find(&self.0, from, limit.max(1), bytes_max).await?;
-        let mut page = FeedPage::empty(from);
-        let mut bytes = 0;
-        let mut rest = found.into_iter().peekable();
-        while rest.peek().is_some() {
-            let mut some: Vec<FeedRow> = rest.by_ref().take(FEED_SEGMENTS_AT_ONCE).collect();
-            let mut packed = packed(&self.0, &mut some).await?;
-            for found in some {
-                if bytes >= bytes_max && !page.entries.is_empty() {
-                    return Ok(page);
-                }
-                page.next_offset = found.offset + 1;
-                let event = found.event.or_else(|| packed.remove(&(found.no, found.seq)));
-                let Some(address) = found.address else { continue };
-                let Some(event) = event else {
-                    page.damaged.extend(found.is_damaged.then_some((address, Seq(found.seq))));
-                    continue;
-                };
-                let message = self.0.message(event.type_no, event.data)?;
-                bytes += message.size();
-                page.entries.push(FeedEntry {
-                    offset: found.offset,
-                    address,
-                    seq: Seq(found.seq),
-                    at_ms: event.at_ms,
-                    event: message,
-                });
+        let query = sqlx::query(FEED).bind(number(from)).bind(limit.max(1) as i64);
+        let found = find(&self.0, query, bytes_max).await?;
+        page_of(&self.0, from, found, bytes_max).await
+    }
+
+    async fn journal_pages(
+        &self,
+        journal: &JournalName,
+        reads: &[FeedRead],
+        bytes_max: usize,
+    ) -> Result<Vec<JournalPage>, StoreError> {
+        let Some(read) = reads.first() else { return Ok(Vec::new()) };
+        let from = read.from_offset.max(1);
+        let limit = read.limit.max(1);
+        let end = match self.commit_end(read.shard) {
+            Some(end) => end,
+            None => self.feed_ends().await?.first().map_or(1, |end| end.offset),
+        };
+        let mut until = end.min(from + (limit * SINGLE_FEED_OFFSETS_PER_EVENT_MAX) as u64);
+        let query = sqlx::query(JOURNAL_FEED).bind(number(from)).bind(limit as i64);
+        let found =
+            find(&self.0, query.bind(number(until)).bind(journal.as_str()), bytes_max).await?;
+        if found.is_empty() && until < end {
+            let any = sqlx::query("SELECT 1 FROM entity WHERE journal = ? LIMIT 1");
+            if self.0.listers.all(any.bind(journal.as_str())).await?.is_empty() {
+                until = end;
             }
         }
-        Ok(page)
+        let is_full = found.len() >= limit;
+        let mut page = page_of(&self.0, from, found, bytes_max).await?;
+        let bytes: usize = page.entries.iter().map(|entry| entry.event.size()).sum();
+        let mut other = None;
+        if !is_full && bytes < bytes_max && page.next_offset < until {
+            page.next_offset = until;
+            let last = self.feed(read.shard, until - 1, 1, bytes_max).await?.entries.pop();
+            other = last.filter(|last| last.offset < until);
+        }
+        Ok(vec![JournalPage { is_last: page.next_offset >= end, page, other }])
+    }
+
+    fn commit_end(&self, _feed: Shard) -> Option<u64> {
+        let end = self.0.commit_end.load(Ordering::SeqCst);
+        (end > 0).then_some(end)
     }
 
     async fn writers(
@@ -160,13 +187,48 @@ impl FeedStore for SqliteStore {
     }
 }
 
-async fn find(
+async fn page_of(
     inner: &Inner,
     from: u64,
-    limit: usize,
+    found: Vec<FeedRow>,
+    bytes_max: usize,
+) -> Result<FeedPage, StoreError> {
+    let mut page = FeedPage::empty(from);
+    let mut bytes = 0;
+    let mut rest = found.into_iter().peekable();
+    while rest.peek().is_some() {
+        let mut some: Vec<FeedRow> = rest.by_ref().take(FEED_SEGMENTS_AT_ONCE).collect();
+        let mut packed = packed(inner, &mut some).await?;
+        for found in some {
+            if bytes >= bytes_max && !page.entries.is_empty() {
+                return Ok(page);
+            }
+            page.next_offset = found.offset + 1;
+            let event = found.event.or_else(|| packed.remove(&(found.no, found.seq)));
+            let Some(address) = found.address else { continue };
+            let Some(event) = event else {
+                page.damaged.extend(found.is_damaged.then_some((address, Seq(found.seq))));
+                continue;
+            };
+            let message = inner.message(event.type_no, event.data)?;
+            bytes += message.size();
+            page.entries.push(FeedEntry {
+                offset: found.offset,
+                address,
+                seq: Seq(found.seq),
+                at_ms: event.at_ms,
+                event: message,
+            });
+        }
+    }
+    Ok(page)
+}
+
+async fn find(
+    inner: &Inner,
+    query: SqliteQuery<'_>,
     bytes_max: usize,
 ) -> Result<Vec<FeedRow>, StoreError> {
-    let query = sqlx::query(FEED).bind(number(from)).bind(limit as i64);
     let read = |row: &SqliteRow| {
         let entry = entry(row)?;
         let bytes = entry.event.as_ref().map_or(0, |event| event.data.len());

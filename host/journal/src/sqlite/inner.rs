@@ -83,6 +83,8 @@ pub struct Inner {
     pub log_emptying: Mutex<Option<tokio::time::Instant>>,
     /// No retention task is due before this time. Only the holder of the writer changes it: to 0 before it writes a task.
     pub no_task_before_ms: AtomicU64,
+    /// Where the last commit with events has left the feed, or 0 before the first.
+    pub commit_end: AtomicU64,
     pub lock: SyncMutex<Option<DirectoryLock>>,
 }
 

@@ -117,6 +117,7 @@ pub(super) async fn read_in(
         closing: AtomicBool::new(false),
         packing: 0.into(),
         wake: Arc::default(),
+        commit_end: 0.into(),
         files,
         snapshot_files,
         snapshot_writing: ().into(),

@@ -102,6 +102,9 @@ impl Inner {
             index.publish(address, known);
         }
         drop(index);
+        if writer.next_offset > first_offset {
+            self.commit_end.store(writer.next_offset as u64, Ordering::SeqCst);
+        }
         if self.has_long_tail() || self.has_many_new_receipts() {
             self.wake.notify_one();
         }

@@ -112,6 +112,25 @@ pub trait EntityStore {
         bytes_max: usize,
     ) -> Result<EventPage, StoreError>;
 
+    /// As [`events`](Self::events) from the oldest one, for the first of several entities, with about `bytes_max` bytes
+    /// together. A page may claim more events than there are.
+    async fn first_events(
+        &self,
+        addresses: &[Address],
+        limit: usize,
+        mut bytes_max: usize,
+    ) -> Result<Vec<EventPage>, StoreError> {
+        let mut pages = Vec::new();
+        for address in addresses {
+            let page = self.events(address, Seq(1), limit, bytes_max).await?;
+            let bytes: usize = page.events.iter().map(|stored| stored.event.size()).sum();
+            pages.push(page);
+            let Some(left) = bytes_max.checked_sub(bytes) else { break };
+            bytes_max = left;
+        }
+        Ok(pages)
+    }
+
     /// The receipt under the first of the keys that has one which has not expired.
     async fn receipt(
         &self,

@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 
 use crate::error::StoreError;
-use stead_common::{Address, Fence, Message, Seq, Shard};
+use stead_common::{Address, Fence, JournalName, Message, Seq, Shard};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeedEntry {
@@ -37,6 +37,17 @@ impl FeedPage {
             .saturating_sub(from_offset.max(1))
             .saturating_sub(self.entries.len() as u64)
     }
+}
+
+/// The events of one journal in a stretch of a feed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JournalPage {
+    /// The events of other journals count among its holes.
+    pub page: FeedPage,
+    /// Whether it is known to reach the end of the feed.
+    pub is_last: bool,
+    /// The event with which the stretch ends, if that is of another journal. Its data may be left out.
+    pub other: Option<FeedEntry>,
 }
 
 /// Where to read in one of several feeds.
@@ -146,6 +157,25 @@ pub trait FeedStore {
         }
         Ok(pages)
     }
+
+    /// As [`feed_pages`](Self::feed_pages) for the events of one journal. A page may be empty before the end of its feed.
+    async fn journal_pages(
+        &self,
+        journal: &JournalName,
+        reads: &[FeedRead],
+        bytes_max: usize,
+    ) -> Result<Vec<JournalPage>, StoreError> {
+        let mut pages = Vec::new();
+        for (mut page, is_last) in self.feed_pages(reads, bytes_max).await? {
+            let other = page.entries.pop_if(|entry| entry.address.journal != *journal);
+            page.entries.retain(|entry| entry.address.journal == *journal);
+            pages.push(JournalPage { page, is_last, other });
+        }
+        Ok(pages)
+    }
+
+    /// Where the last commit of this process to a feed has left its end. MUST be none if that is not certain.
+    fn commit_end(&self, feed: Shard) -> Option<u64>;
 
     /// The entities that wrote the newest `limit` events of a shard's feed, from the offset `from` on and below
     /// the offset `below`. Reads no events.

@@ -6,8 +6,9 @@
 use crate::limits::TABLES_CHECK_MAX;
 use stead_journal::Journal;
 use stead_runtime::feed;
-use stead_runtime::reader::{self, GroupStores};
+use stead_runtime::reader::GroupStores;
 use stead_runtime::retention::outdated_log;
+use stead_runtime::view;
 
 /// Call it before the store's clock starts.
 pub async fn log_last_use(journal: &Journal) {
@@ -29,7 +30,7 @@ pub async fn check_feed(journal: &Journal) {
 
 /// A failure does not keep the node from starting, since entities need no query database.
 pub async fn check_tables(stores: &GroupStores) {
-    let check = tokio::time::timeout(TABLES_CHECK_MAX, reader::mark_tables_ahead(stores));
+    let check = tokio::time::timeout(TABLES_CHECK_MAX, view::mark_tables_ahead(stores));
     let error = match check.await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),

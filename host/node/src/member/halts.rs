@@ -10,7 +10,8 @@ use stead_cluster::Cluster;
 use stead_common::Revision;
 use stead_journal::StoreError;
 use stead_runtime::feed;
-use stead_runtime::reader::{self, GroupStores};
+use stead_runtime::reader::GroupStores;
+use stead_runtime::view;
 
 pub async fn follow(cluster: Cluster, admin: Admin) {
     let stores = admin.consumers.views().stores();
@@ -54,7 +55,7 @@ async fn resume_accepted(stores: &GroupStores) -> Result<(), StoreError> {
         return Ok(());
     }
     feed::end_feed_era(&stores.journal).await?;
-    reader::mark_tables_ahead(stores).await?;
+    view::mark_tables_ahead(stores).await?;
     for fence in accepted {
         stores.journal.end_halt(fence).await?;
         tracing::info!(shard = %fence.shard, "a halted shard resumes");

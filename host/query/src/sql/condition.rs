@@ -16,6 +16,15 @@ fn truth(value: Option<bool>) -> String {
     value.map_or("NULL", |it| if it { TRUE } else { FALSE }).into()
 }
 
+/// Whether a written condition holds, if that depends on no row.
+pub(super) fn decision(written: &str) -> Option<bool> {
+    match written {
+        TRUE => Some(true),
+        FALSE | "NULL" => Some(false),
+        _ => None,
+    }
+}
+
 pub(super) fn all_of(parts: Vec<String>) -> String {
     combined(parts, " AND ", TRUE, FALSE)
 }
@@ -37,6 +46,11 @@ impl SqlWriter<'_> {
         condition: Option<&QueryCondition>,
     ) -> Result<String, Status> {
         condition.map_or(Ok(TRUE.into()), |it| self.condition(it))
+    }
+
+    /// Whether the condition holds, if the call decides that.
+    pub fn decided(&mut self, condition: &QueryCondition) -> Result<Option<bool>, Status> {
+        Ok(decision(&self.condition(condition)?))
     }
 
     /// For a place where null differs from false.

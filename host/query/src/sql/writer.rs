@@ -7,11 +7,12 @@ use crate::dialect::SqlDialect;
 use crate::input::QueryInput;
 use crate::letter_case::LetterCase;
 use crate::limits::QUERY_EXPANDED_BYTES_MAX;
+use crate::sql::condition::decision;
 use crate::tree::{AggregateCall, AggregateFunction, Arithmetic, SelectQuery, Term, TermForm};
 use crate::value::{SqlType, SqlValue};
 use stead_common::Status;
 
-pub(super) struct SqlWriter<'a> {
+pub(crate) struct SqlWriter<'a> {
     pub query: &'a SelectQuery,
     pub dialect: SqlDialect,
     pub input: &'a QueryInput,
@@ -179,11 +180,19 @@ impl<'a> SqlWriter<'a> {
             },
             TermForm::Case(conditions, results) => {
                 let mut text = String::from("CASE");
-                for (at, result) in self.terms(results)?.into_iter().enumerate() {
-                    text += &match conditions.get(at) {
-                        None => format!(" ELSE {result} END"),
-                        when => format!(" WHEN {} THEN {result}", self.optional_condition(when)?),
-                    };
+                let mut is_taken = false;
+                for (at, mut result) in self.terms(results)?.into_iter().enumerate() {
+                    let when = self.optional_condition(conditions.get(at))?;
+                    // A result that the call rules out may be a column that the table lacks yet.
+                    if is_taken || decision(&when) == Some(false) {
+                        result = self.value(SqlValue::Null, term.kind);
+                    }
+                    is_taken |= decision(&when) == Some(true);
+                    if at < conditions.len() {
+                        text += &format!(" WHEN {when} THEN {result}");
+                    } else {
+                        text += &format!(" ELSE {result} END");
+                    }
                 }
                 text
             }

@@ -119,7 +119,8 @@ pub async fn check_deploy(
         notes.extend(before.and_then(|before| view_queries::new_table(before, view)));
     }
     warnings.extend(views.clone().flat_map(view_queries::doubts).take(FAULTS_TOLD_MAX));
-    notes.extend(views.flat_map(view_queries::scans));
+    notes.extend(views.clone().flat_map(view_queries::scans));
+    notes.extend(views.flat_map(view_queries::unkeyed));
     let methods = new.iter().flat_map(|new| &new.services).flat_map(|it| it.methods.values());
     let bodyless = methods.clone().flat_map(|method| bodyless_routes::warnings(&method.descriptor));
     warnings.extend(bodyless.take(FAULTS_TOLD_MAX));

@@ -3,7 +3,7 @@
 use super::FEED_START;
 use crate::limits::{LAGGARDS_MAX, UNREAD_PAGE_BYTES, UNREAD_PAGE_EVENTS, UNREAD_PAGES_MAX};
 use stead_common::Message;
-use stead_journal::{GroupPosition, Journal, StoreError};
+use stead_journal::{GroupPosition, Journal, ReaderName, StoreError};
 
 /// The part of a backlog that a visit has left out.
 #[derive(Default)]
@@ -24,7 +24,9 @@ pub async fn visit_unread(
     let mut unvisited = UnvisitedEvents::default();
     // A view's group names no journal. Its rows go with it, so nothing is owed to it.
     let Some((source, _)) = group.split_once('/') else { return Ok(unvisited) };
-    let positions = journal.group_positions(group).await?;
+    let name = ReaderName::of_consumer(group);
+    let positions =
+        journal.running_readers().positions(&name, journal.group_positions(group)).await?;
     let mut reads_left = UNREAD_PAGES_MAX + ends.len();
     for end in ends {
         let laggards = journal.laggards(group, &[end.shard], LAGGARDS_MAX).await?;

@@ -9,7 +9,7 @@ use super::folding::Candidate;
 use super::open_workflows::OpenWorkflows;
 use crate::limits::{
     LIST_PAGE_MAX, VERIFY_EVENTS_PER_PAGE, VERIFY_JOURNALS_FIRST, VERIFY_NEWEST_JOURNALS,
-    VERIFY_NEWEST_MAX,
+    VERIFY_NEWEST_MAX, VERIFY_WRITERS_PER_WANTED_MAX,
 };
 use crate::{Kind, Service};
 use stead_common::{Address, JournalName, clock};
@@ -56,17 +56,17 @@ impl Candidates<'_> {
     /// Every journal.
     pub async fn all(&self) -> Result<(), StoreError> {
         for journal in self.readers.keys() {
-            self.first(journal, usize::MAX, |_| ()).await?;
+            self.first(journal, usize::MAX, |_| true).await?;
         }
         Ok(())
     }
 
-    /// The first journals of a type, by id.
+    /// Sends those of the first journals of a type, by id, that are `wanted`.
     async fn first(
         &self,
         journal: &JournalName,
         count: usize,
-        mut sent: impl FnMut(&Address),
+        mut wanted: impl FnMut(&Address) -> bool,
     ) -> Result<(), StoreError> {
         let mut filter = EntityFilter { journal: Some(journal.clone()), ..Default::default() };
         let mut rest = count;
@@ -76,9 +76,8 @@ impl Candidates<'_> {
             rest -= page.entities.len();
             for entity in page.entities {
                 let address = entity.address;
-                sent(&address);
                 filter.after = Some(address.clone());
-                if !self.send(address).await {
+                if wanted(&address) && !self.send(address).await {
                     return Ok(());
                 }
             }
@@ -90,13 +89,13 @@ impl Candidates<'_> {
     }
 
     /// Some journals of each type, running workflows, and those that were written last, until there are enough or the
-    /// time is over. Returns whether that was all.
+    /// time is over. Those of a small or quiet type come from its list. Returns whether that was all.
     pub async fn newest(&self, ends: &[GroupPosition]) -> Result<bool, StoreError> {
         let until = clock::now() + VERIFY_NEWEST_MAX;
         let mut seen: HashSet<Address> = HashSet::new();
         for journal in self.readers.keys() {
-            let sent = |address: &Address| _ = seen.insert(address.clone());
-            self.first(journal, VERIFY_JOURNALS_FIRST, sent).await?;
+            let is_new = |address: &Address| seen.insert(address.clone());
+            self.first(journal, VERIFY_JOURNALS_FIRST, is_new).await?;
         }
         for (journal, _) in self.readers.iter().filter(|(_, it)| it.kind == Kind::Workflow) {
             // Many workflows must not leave the other types without time.
@@ -120,34 +119,64 @@ impl Candidates<'_> {
             let sent = seen.iter().filter(|address| address.journal == *journal).count();
             missing.insert(journal, count.min(VERIFY_NEWEST_JOURNALS).saturating_sub(sent));
         }
+        // If all journals fit, their order matters only in case the time runs out. That is worth one statement.
+        if !is_all || ends.len() == 1 {
+            self.last_written(ends, &mut missing, &mut seen, until).await?;
+        }
+        for (journal, missing) in missing.iter_mut().filter(|(_, missing)| **missing > 0) {
+            let is_wanted = |address: &Address| {
+                let is_wanted =
+                    *missing > 0 && clock::now() < until && seen.insert(address.clone());
+                *missing -= usize::from(is_wanted);
+                is_wanted
+            };
+            self.first(journal, VERIFY_NEWEST_JOURNALS, is_wanted).await?;
+        }
+        let is_in_time = clock::now() < until || missing.values().all(|missing| *missing == 0);
+        Ok(is_all && is_in_time && !self.to.is_closed())
+    }
+
+    /// Searches the feeds backwards, for as long as they have many events of the types that are `missing` journals.
+    async fn last_written(
+        &self,
+        ends: &[GroupPosition],
+        missing: &mut BTreeMap<&JournalName, usize>,
+        seen: &mut HashSet<Address>,
+        until: clock::Instant,
+    ) -> Result<(), StoreError> {
         let mut feeds: Vec<GroupPosition> = ends.to_vec();
         while !feeds.is_empty() {
             let mut next = Vec::new();
+            let mut writers = 0;
+            let mut wanted_writers = 0;
             for GroupPosition { shard, offset } in feeds {
+                if missing.values().all(|missing| *missing == 0) || clock::now() >= until {
+                    return Ok(());
+                }
                 let limit = VERIFY_EVENTS_PER_PAGE.div_ceil(ends.len());
                 let page = self.journal.writers(shard, 1, offset, limit).await?;
+                writers += page.writers.len();
                 for address in page.writers {
-                    let Some(missing) = missing.get_mut(&address.journal) else { continue };
-                    if *missing > 0 && seen.insert(address.clone()) {
+                    let missing = missing.get_mut(&address.journal).filter(|missing| **missing > 0);
+                    let Some(missing) = missing else { continue };
+                    wanted_writers += 1;
+                    if seen.insert(address.clone()) {
                         *missing -= 1;
                         if !self.send(address).await {
-                            return Ok(false);
+                            return Ok(());
                         }
                     }
-                }
-                if missing.values().all(|missing| *missing == 0) {
-                    return Ok(is_all);
-                }
-                if clock::now() >= until {
-                    return Ok(false);
                 }
                 if page.below > 1 {
                     next.push(GroupPosition { shard, offset: page.below });
                 }
             }
+            if wanted_writers * VERIFY_WRITERS_PER_WANTED_MAX < writers {
+                break;
+            }
             feeds = next;
         }
-        Ok(is_all)
+        Ok(())
     }
 
     /// The journals that were written since the feeds ended at `since`.

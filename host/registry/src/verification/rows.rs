@@ -9,7 +9,7 @@ use crate::limits::{CONSUME_CALL_MAX, LAGGARD_PAGE_EVENTS, REPLAY_BATCH_BYTES};
 use crate::verification::same;
 use crate::verify_report::UnreadableJournal;
 use stead_common::{Address, Message, Seq, clock};
-use stead_journal::{Beginning, Journal, StoreError, StoredEvent};
+use stead_journal::{Beginning, EventPage, Journal, StoreError, StoredEvent};
 use stead_wasm::{Failure, PoolError, StateChange, TimedEvent};
 
 /// How the row that new code computes for an entity relates to that of the old code.
@@ -107,20 +107,28 @@ pub async fn compare(
     new: &Service,
     address: &Address,
 ) -> Result<RowVerdict, StoreError> {
+    // Unlike `History`, this begins with the oldest state that a value entity has kept.
+    let first = journal.events(address, Seq(1), LAGGARD_PAGE_EVENTS, REPLAY_BATCH_BYTES).await?;
+    compare_from(journal, old, new, address, first).await
+}
+
+/// The same for a caller that has read the entity's oldest events.
+pub async fn compare_from(
+    journal: &Journal,
+    old: Option<&Service>,
+    new: &Service,
+    address: &Address,
+    mut page: EventPage,
+) -> Result<RowVerdict, StoreError> {
     let start = || RowPair { old, new, address, rows: (None, None), verdict: RowVerdict::Same };
     let mut pair = start();
-    // Unlike `History`, this begins with the oldest state that a value entity has kept.
-    let mut from = Seq(1);
-    loop {
-        let page = journal.events(address, from, LAGGARD_PAGE_EVENTS, REPLAY_BATCH_BYTES).await?;
-        if page.events.iter().any(|stored| history::is_of_host(&stored.event)) {
-            break;
-        }
+    while !page.events.iter().any(|stored| history::is_of_host(&stored.event)) {
         pair.fold(&page.events).await?;
-        match page.events.last() {
-            Some(last) if page.more => from = last.seq.plus(1),
+        let from = match page.events.last() {
+            Some(last) if page.more => last.seq.plus(1),
             _ => return Ok(pair.verdict),
-        }
+        };
+        page = journal.events(address, from, LAGGARD_PAGE_EVENTS, REPLAY_BATCH_BYTES).await?;
     }
     loop {
         let Beginning { first, state } = journal.beginning(address).await?;
@@ -226,17 +234,16 @@ pub async fn agrees(
     row: Option<&Message>,
     events: &[TimedEvent],
     change: &StateChange,
-) -> bool {
+) -> Result<bool, StoreError> {
     let changed = match change {
         StateChange::None => row,
         StateChange::Update(row) => Some(row),
         StateChange::Delete => None,
     };
-    match after(old, key, row, events).await {
-        Ok(Ok(expected)) => are_same(new, expected.as_ref(), changed),
-        Ok(Err(_)) => events.len() == 1,
-        Err(_) => false,
-    }
+    Ok(match after(old, key, row, events).await? {
+        Ok(expected) => are_same(new, expected.as_ref(), changed),
+        Err(_) => events.len() == 1,
+    })
 }
 
 fn are_same(view: &Service, old: Option<&Message>, new: Option<&Message>) -> bool {

@@ -21,7 +21,7 @@ use crate::request::{CallError, Request, SentBy};
 use stead_common::test_hooks::{self, AtomicStep, Safeguard};
 use stead_common::trace::Trace;
 use stead_common::{Address, Fence, Status, clock};
-use stead_journal::{AppendError, AtomicId, Commit, EffectId, EntityWrite};
+use stead_journal::{AppendError, AtomicId, Commit, EffectId, EntityWrite, UnsettledWrites};
 use stead_wasm::Answer;
 
 pub(super) struct LockedEntities {
@@ -41,6 +41,8 @@ struct LockedEntity {
     synchronous: Vec<EffectId>,
     dispatches: Vec<ConnectionDispatch>,
     trace: Trace,
+    /// The home acknowledges the write before this node stores it.
+    unsettled: Option<UnsettledWrites>,
     /// A hand-over and the node's stop wait for it.
     _permit: Arc<AdmissionPermit>,
 }
@@ -219,6 +221,7 @@ impl LockedEntity {
             synchronous,
             dispatches: Vec::new(),
             trace,
+            unsettled: None,
             _permit: permit,
         })
     }
@@ -263,6 +266,7 @@ impl LockedEntity {
         if write.changes_reads() && !test_hooks::lacks(Safeguard::Invalidation) {
             runner.journal.change_watchers().changing(&write.address);
         }
+        self.unsettled = Some(runner.journal.feed_notifier().unsettled([self.fence.shard]));
         Ok(Some(EntityWrite { snapshot: None, ..write.clone() }))
     }
 

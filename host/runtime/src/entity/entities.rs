@@ -31,7 +31,7 @@ use stead_common::telemetry::Metrics;
 use stead_common::{
     Address, Code, FairPermits, JournalName, PoolSizes, Revision, clock, spawn_essential,
 };
-use stead_journal::{ChangeWatchers, EntityFilter, Journal};
+use stead_journal::{EntityFilter, Journal};
 use stead_registry::{Method, Registry, Service};
 
 /// Cheap to clone.
@@ -214,10 +214,6 @@ impl Entities {
     /// The bytes that are left for calls which wait for the end of a workflow.
     pub(crate) fn workflow_waits(&self) -> &Semaphore {
         &self.inner.workflow_waits
-    }
-
-    pub(crate) fn change_watchers(&self) -> &ChangeWatchers {
-        self.inner.commands.runner.journal.change_watchers()
     }
 
     pub fn downgrade(&self) -> WeakEntities {

@@ -8,7 +8,8 @@ use futures_util::future::BoxFuture;
 use crate::driver::{DueWork, WorkBacklog, WorkError};
 use crate::groups::Inner;
 use crate::reader::operator::OperatorRequest;
-use crate::reader::shard_position::{behind, by_shard};
+use crate::reader::shard_position::behind;
+use crate::reader::stores::reader_name;
 use stead_common::Shard;
 use stead_common::clock;
 
@@ -29,7 +30,8 @@ impl WorkBacklog for Inner {
             if running.is_empty() {
                 return Ok(longest);
             }
-            let (ends, now): (Arc<[_]>, _) = (self.journal.feed_ends().await?.into(), clock::now());
+            let ends: Arc<[_]> = self.journal.ends_of(shards).await?.into();
+            let now = clock::now();
             for (subscription, notes) in running {
                 // An operator may have accepted them at another node.
                 if notes.gaps.get() > 0 {
@@ -42,10 +44,10 @@ impl WorkBacklog for Inner {
                 let (goal, open_since) =
                     goals.entry(group.clone()).or_insert((ends.clone(), Some(now)));
                 if let Some(since) = *open_since {
-                    // A view whose database is away has not got there.
-                    let at = by_shard(
-                        self.views.stores.positions(group, table).await.unwrap_or_default(),
-                    );
+                    // A group that cannot read its positions has not got there.
+                    let told =
+                        self.journal.running_readers().here(&reader_name(group, table), shards);
+                    let at = told.iter().map(|progress| (progress.feed, progress.read)).collect();
                     let own: Vec<_> =
                         goal.iter().filter(|it| shards.contains(&it.shard)).copied().collect();
                     // After a fail-over the feeds may be shorter than the goal.

@@ -1,8 +1,8 @@
 //! Deletes the rows of a group that no live service uses.
 
-use crate::consumer::unread;
 use crate::groups::Consumers;
 use crate::groups::all_groups::all_groups;
+use crate::reader::unread;
 use crate::view::record::{self, StoredRecord};
 use stead_common::Status;
 use stead_common::log::OPERATOR;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::audit::{AuditProgress, AuditRecord};
 use crate::groups::{Consumers, Inner};
 use crate::limits;
 use crate::reader::shard_position::{behind, by_shard};
@@ -34,13 +35,15 @@ pub struct GroupStatus {
     pub has_fault: bool,
     /// The query database has not told the progress of this view.
     pub is_progress_unknown: bool,
-    /// Events of all journals that the group has not read yet.
+    /// Events of all journals, from its first unread one in each feed on.
     pub behind: u64,
     /// How often it has missed events of an entity.
     pub gaps: u64,
     pub laggards: Vec<Laggard>,
     /// More lag behind than are listed.
     pub more_laggards: bool,
+    /// While the audit compares the live code of this view with the code that wrote its rows.
+    pub audit: Option<AuditProgress>,
 }
 
 /// Its table, and the journal and the service that it has if it is live.
@@ -75,8 +78,15 @@ impl Inner {
         for group in self.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await? {
             groups.entry(group.into()).or_default();
         }
+        let audit = AuditRecord::read(&self.journal).await?;
+        let mut audits = BTreeMap::new();
         for (service, record) in record::all(&self.journal).await? {
             let view = services.get(service.as_str()).and_then(|it| it.view());
+            if view.is_some()
+                && let Some(rows) = record.uncompared()
+            {
+                audits.insert(rows.group.clone(), audit.progress(rows.comparison_id()));
+            }
             for rows in record.all().filter(|rows| rows.table_id != 0) {
                 let live = view.filter(|_| !record.retired.contains(rows));
                 let live = live.map(|view| (view.journal.to_string(), service.clone()));
@@ -114,6 +124,7 @@ impl Inner {
             let gaps = GroupRecord::read(&self.journal, &group).await?.gaps;
             let waiting_reason = waiting_reason.or((gaps > 0).then(|| MISSED.into()));
             status.push(GroupStatus {
+                audit: audits.remove(&*group),
                 gaps,
                 has_fault,
                 live,

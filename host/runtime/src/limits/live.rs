@@ -9,10 +9,10 @@ pub const LIVE_SEND_EVERY_MAX: Duration = Duration::from_millis(20);
 /// A round wakes at least this many callers before other tasks run, and never splits a connection.
 pub const LIVE_WOKEN_TOGETHER_MIN: usize = 16;
 /// The pause between two messages in which a node tells the others of the steps of its views, the time for one, and the
-/// keys of changed rows in one.
+/// changed rows in one.
 pub const VIEW_NEWS_EVERY: Duration = Duration::from_millis(10);
 pub const VIEW_NEWS_SENT_WITHIN: Duration = Duration::from_secs(1);
-pub const VIEW_NEWS_BYTES_MAX: usize = 128 * KIB;
+pub const VIEW_NEWS_BYTES_MAX: usize = 512 * KIB;
 /// Evaluations at the same time on a node, those of one entity type, and those that it may have in any case.
 pub const LIVE_READS_MAX: usize = 64;
 pub const LIVE_READS_PER_TYPE_MAX: usize = 48;

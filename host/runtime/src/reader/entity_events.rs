@@ -5,7 +5,7 @@
 
 use indexmap::IndexMap;
 
-use stead_common::{Address, JournalName, Seq};
+use stead_common::{Address, Seq};
 use stead_journal::{FeedEntry, StoredEvent};
 use stead_registry::history;
 use stead_registry::kind::ending::{self, Reason};
@@ -76,13 +76,10 @@ impl EntityEvents {
     }
 }
 
-/// The events of a journal by entity, in the order in which the entities appear first.
-pub fn by_entity(journal: &JournalName, entries: Vec<FeedEntry>) -> Vec<EntityEvents> {
+/// The events by entity, in the order in which the entities appear first.
+pub fn by_entity(entries: Vec<FeedEntry>) -> Vec<EntityEvents> {
     let mut entities = IndexMap::new();
     for FeedEntry { address, seq, at_ms, event, .. } in entries {
-        if address.journal != *journal {
-            continue;
-        }
         let entity = entities.entry(address.clone());
         let entity = entity.or_insert(EntityEvents::new(address, seq, Vec::new()));
         entity.events.push(StoredEvent { seq, at_ms, event });
@@ -102,13 +99,8 @@ mod tests {
 
     #[test]
     fn events_are_sorted_by_entity_and_keep_their_order() {
-        let entries = vec![
-            entry(1, "a", "x", 4),
-            entry(2, "b", "x", 1),
-            entry(3, "a", "y", 1),
-            entry(5, "a", "x", 5),
-        ];
-        let entities = by_entity(&"a".into(), entries);
+        let entries = vec![entry(1, "a", "x", 4), entry(3, "a", "y", 1), entry(5, "a", "x", 5)];
+        let entities = by_entity(entries);
         let seqs = |one: &EntityEvents| one.events.iter().map(|e| e.seq.0).collect::<Vec<_>>();
         assert_eq!(entities.len(), 2);
         assert_eq!((entities[0].address.id.as_str(), seqs(&entities[0])), ("x", vec![4, 5]));

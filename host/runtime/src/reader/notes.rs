@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use crate::limits::CONSUMER_STALL_KEPT;
-use crate::view::pace::ViewPace;
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{Gauge, GroupLabels, Metrics};
 use stead_common::{Address, Seq};
@@ -20,7 +19,6 @@ pub struct GroupNotes {
     is_inherited: AtomicBool,
     /// Why its steps keep failing, and when the last one did.
     stall: Mutex<Option<(String, Instant)>>,
-    pub pace: ViewPace,
     pub laggards: Gauge,
     pub gaps: Gauge,
 }
@@ -44,9 +42,9 @@ impl GroupNotes {
         let labels = GroupLabels { group: group.clone() };
         let laggards = metrics.consumer_laggards.get_or_create_owned(&labels);
         let gaps = metrics.consumer_gaps.get_or_create_owned(&labels);
-        let (keeps_rows, is_inherited, pace) = Default::default();
+        let (keeps_rows, is_inherited) = Default::default();
         let stall = Mutex::default();
-        let notes = Self { group, journal, keeps_rows, is_inherited, stall, pace, laggards, gaps };
+        let notes = Self { group, journal, keeps_rows, is_inherited, stall, laggards, gaps };
         (Arc::new(notes), ExportedGauges(metrics.clone(), labels))
     }
 

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use tokio::sync::oneshot;
 
-use crate::consumer::unread;
 use crate::reader::entity_events::EntityEvents;
 use crate::reader::shard_position::{FEED_START, ShardPosition, is_recovered};
 use crate::reader::shard_reader::ShardReader;
-use crate::view::record;
+use crate::reader::unread;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Seq, Shard, Status};
 use stead_journal::StoreError;
@@ -65,8 +64,7 @@ impl ShardReader {
                 let _ = done.send(self.skip_event(positions, &address, seq).await);
             }
             OperatorRequest::NextWork { done } => {
-                let news = self.stores.journal.feed_notifier();
-                let has_news = |it: &ShardPosition| it.at_end != Some(news.of(it.shard()));
+                let has_news = |position: &ShardPosition| position.has_news(&self.running.news);
                 let _ =
                     done.send(Ok(match positions.is_empty() || positions.values().any(has_news) {
                         true => Some(0),
@@ -135,9 +133,9 @@ impl ShardReader {
         address: &Address,
         seq: Seq,
     ) -> Result<Option<RowWrite>, String> {
-        let (journal, service) = (&self.stores.journal, self.subscription.service.name.as_str());
+        let journal = &self.stores.journal;
         let page = async {
-            record::note_skip(journal, service, &self.subscription.group).await?;
+            self.sink.note_skip(&self.subscription).await?;
             journal.events(address, seq, 1, crate::limits::FEED_PAGE_BYTES).await
         };
         let events = page.await.map_err(|error| error.to_string())?.events;

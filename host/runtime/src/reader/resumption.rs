@@ -7,7 +7,6 @@ use crate::reader::notes::GroupNotes;
 use crate::reader::shard_position::{FEED_START, ShardPosition, by_shard};
 use crate::reader::stores::GroupStores;
 use crate::reader::subscription::Subscription;
-use crate::view::record;
 use stead_common::Shard;
 use stead_journal::{FeedRead, Fence, Journal, StoreError};
 use stead_registry::Start;
@@ -109,22 +108,6 @@ async fn of_view(
         .zip(own)
         .map(|(fence, at)| (fence.shard, ShardPosition::new(*fence, at, true)))
         .collect())
-}
-
-/// Marks the tables as lost that have events which the journal lacks.
-pub async fn mark_tables_ahead(stores: &GroupStores) -> Result<(), StoreError> {
-    let GroupStores { journal, database } = stores;
-    if record::all(journal).await?.is_empty() {
-        return Ok(());
-    }
-    for entry in database.tables().await? {
-        let positions = database.positions(&entry.table).await?;
-        if !has_read_this_journal(journal, &positions).await? {
-            database.mark_lost(entry.table.id).await?;
-            tracing::warn!(group = entry.table.group, "a view is ahead of the restored journal");
-        }
-    }
-    Ok(())
 }
 
 /// False if the journal was set back behind a position. Once the journal has grown beyond the position, this notices it

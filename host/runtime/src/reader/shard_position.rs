@@ -8,7 +8,7 @@ use crate::reader::entity_events::EntityEvents;
 use stead_common::clock::{self, Instant};
 use stead_common::failure_rule::retry_pause;
 use stead_common::{Address, Seq, Shard, shrunk};
-use stead_journal::{Fence, GroupPosition, Laggard};
+use stead_journal::{Fence, GroupPosition, JournalNews, Laggard, PostedPosition};
 use stead_tables::TablePosition;
 
 pub use stead_registry::group_record::FEED_START;
@@ -24,9 +24,9 @@ pub struct ShardPosition {
     /// It has passed an offset without an event since it was last at the end of the feed.
     pub has_passed_hole: bool,
     pub laggards: BTreeMap<Address, Laggard>,
-    /// The shard's count of news when the feed was read to its end; none: not yet.
+    /// The notifier's count before the feed was read to its end. None has it read again.
     pub at_end: Option<u64>,
-    /// The events that a view asks for next, and whether it got all that it asked for last.
+    /// The events that the group asks for next, and whether it got all that it asked for last.
     pub page_events: usize,
     pub is_behind: bool,
     /// Its last page ended before the feed did, by events or by bytes.
@@ -49,7 +49,7 @@ impl ShardPosition {
             has_passed_hole: false,
             laggards: BTreeMap::new(),
             at_end: None,
-            page_events: limits::VIEW_PAGE_EVENTS_MIN,
+            page_events: limits::GROUP_PAGE_EVENTS_MIN,
             is_behind: false,
             has_more: false,
             stepped_at: None,
@@ -61,6 +61,20 @@ impl ShardPosition {
 
     pub fn shard(&self) -> Shard {
         self.fence.shard
+    }
+
+    /// Whether the feed may have unread events of the group's journal.
+    pub fn has_news(&self, news: &JournalNews) -> bool {
+        self.at_end < Some(news.outlook(self.fence, self.at.offset).last_news)
+    }
+
+    pub fn posted(&self) -> PostedPosition {
+        PostedPosition {
+            fence: self.fence,
+            offset: self.at.offset,
+            at_end: self.at_end,
+            has_laggards: self.waiting().next().is_some(),
+        }
     }
 
     /// Removes the events of the feed that were consumed already, and notes whether the others follow one that fails.
@@ -96,7 +110,7 @@ impl ShardPosition {
         let wait = retry_pause(self.failures, limits::CONSUMER_RETRY_AFTER, max, None);
         (self.retry_at, self.is_behind) = (Some(clock::now() + wait), false);
         if is_suspect {
-            (self.is_suspect, self.page_events) = (true, limits::VIEW_PAGE_EVENTS_MIN);
+            (self.is_suspect, self.page_events) = (true, limits::GROUP_PAGE_EVENTS_MIN);
         }
         wait
     }

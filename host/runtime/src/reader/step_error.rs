@@ -6,6 +6,8 @@ use stead_tables::TableError;
 pub enum StepError {
     /// The stored position is another one than expected, or the code has changed: read the position again.
     Lost,
+    /// The group is about to get other code, which repeats the step.
+    AwaitsCode,
     /// A database or a broker does not answer.
     Away(String),
     /// Something in one of the shards cannot be read or stored.

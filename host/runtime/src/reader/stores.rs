@@ -1,7 +1,7 @@
 //! Where a group keeps its progress: a consumer in the journal's store, and a view beside its rows in the query database.
 
 use stead_common::Shard;
-use stead_journal::{GroupPosition, Journal, Laggard, StoreError};
+use stead_journal::{GroupPosition, Journal, Laggard, ReaderName, StoreError};
 use stead_tables::{QueryDatabase, ViewTable};
 
 /// Cheap to clone.
@@ -11,16 +11,24 @@ pub struct GroupStores {
     pub database: QueryDatabase,
 }
 
+pub fn reader_name(group: &str, table: Option<&ViewTable>) -> ReaderName {
+    ReaderName { group: group.into(), table_id: table.map_or(0, |table| table.id) }
+}
+
 impl GroupStores {
-    /// `table` is that of a view. Rows that an earlier release has stored have none.
+    /// They include the events of other journals that a running group has passed. `table` is that of a view. Rows that
+    /// an earlier release has stored have none.
     pub async fn positions(
         &self,
         group: &str,
         table: Option<&ViewTable>,
     ) -> Result<Vec<GroupPosition>, StoreError> {
-        let Some(table) = table else { return self.journal.group_positions(group).await };
-        let positions = self.database.positions(table).await?.into_iter();
-        Ok(positions.map(|it| GroupPosition { shard: it.shard, offset: it.offset }).collect())
+        let stored = async {
+            let Some(table) = table else { return self.journal.group_positions(group).await };
+            let positions = self.database.positions(table).await?.into_iter();
+            Ok(positions.map(|it| GroupPosition { shard: it.shard, offset: it.offset }).collect())
+        };
+        self.journal.running_readers().positions(&reader_name(group, table), stored).await
     }
 
     /// Both, in this order: an entity that a position has passed is among the laggards by then, if it lags. A view whose

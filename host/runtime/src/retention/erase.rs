@@ -23,7 +23,7 @@ use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, Seq, Status};
 use stead_journal::{
     Journal, LifeId, OutboxRow, RetentionTask, ShardChange, ShardWrite, StoreError, TaskAgain,
-    TaskKind, TaskOutcome,
+    TaskKind, TaskOutcome, ViewNotice,
 };
 use stead_registry::Kind;
 use stead_registry::kind::ending::{self, TaskDetail};
@@ -312,7 +312,8 @@ impl Erasing<'_> {
                 .await
                 .map_err(unerased)?;
             for (table, _) in &tables {
-                journal.change_watchers().view_stored(&table.group, &[address.id.as_str()]);
+                let notice = ViewNotice { has_unlisted_rows: true, ..ViewNotice::default() };
+                journal.view_watchers().announce(&table.group, notice);
             }
             erased.beyond_reach.extend(database.overwrite_deleted().await.map_err(unerased)?);
         }

@@ -98,6 +98,17 @@ impl Peers {
         self.ask(node, address, Kind::ViewSteps(()), steps, deadline).await.map(drop)
     }
 
+    /// Asks a node how far a group has read.
+    pub(super) async fn progress(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        question: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, Status> {
+        self.ask(node, address, Kind::Progress(()), question, deadline).await
+    }
+
     /// Whether a node answers.
     #[cfg(test)]
     pub async fn ping(

@@ -30,7 +30,7 @@ use crate::router::arriving::{Arrived, Arriving};
 use crate::router::contact::STATUS_METHOD;
 use crate::router::outgoing::{OutgoingMessages, OutgoingQueue};
 use crate::router::requests::Requests;
-use crate::router::{PeerAnswer, Peers, Router, messages, messenger, view_news};
+use crate::router::{PeerAnswer, Peers, Router, feed_owners, messages, messenger, view_news};
 use stead_cluster::HandedShard;
 use stead_common::budget::Budget;
 use stead_common::telemetry::PeerLabels;
@@ -264,7 +264,10 @@ async fn answer(
         },
         Some(Kind::Exchange(())) => router.replicated.answer(payload).await,
         Some(Kind::Atomic(())) => Box::pin(router.receive_atomic(sender.id, payload, follow)).await,
-        Some(Kind::ViewSteps(())) => view_news::receive(router.entities.change_watchers(), payload),
+        Some(Kind::ViewSteps(())) => {
+            view_news::receive(router.entities.journal().view_watchers(), payload)
+        }
+        Some(Kind::Progress(())) => feed_owners::answer(router.entities.journal(), payload),
         _ => Err(Status::unimplemented("nodes of this version do not know this request")),
     };
     answered.map_or_else(PeerAnswer::Refused, PeerAnswer::Reply)

@@ -1,9 +1,9 @@
 //! Tells the other nodes of the steps that views have stored here, so that their live queries need not poll.
 //!
-//! Nothing depends on a message arriving: who waits for a view also looks at it now and then. So a message is not
-//! repeated, and the refusal of a node that does not know it is ignored.
+//! Nothing depends on a message arriving: a node finds the steps that it has not heard of in the view's positions. So a
+//! message is not repeated.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::limits;
 use crate::router::Peers;
-use stead_common::{NodeId, Status, clock};
-use stead_journal::{ChangeWatchers, ViewRelay};
+use stead_common::{NodeId, Shard, Status, clock};
+use stead_journal::{ChangedRow, ViewNotice, ViewRelay, ViewWatchers};
 
 /// Its task ends when it is dropped.
 pub struct ViewNews {
@@ -34,9 +34,8 @@ struct UnsentSteps {
 
 #[derive(Default)]
 struct State {
-    /// The keys of the changed rows, by group. None if no row has changed.
-    groups: HashMap<String, Option<HashSet<String>>>,
-    key_bytes: usize,
+    groups: HashMap<String, ViewNotice>,
+    row_bytes: usize,
 }
 
 impl ViewNews {
@@ -52,32 +51,36 @@ impl ViewNews {
 }
 
 impl ViewRelay for ViewNews {
-    fn relay(&self, group: &str, keys: &[&str]) {
-        self.unsent.state.lock().add(group, keys);
+    fn relay(&self, group: &str, notice: ViewNotice) {
+        self.unsent.state.lock().add(group, notice);
         self.unsent.added.notify_one();
     }
 }
 
 impl State {
-    fn add(&mut self, group: &str, keys: &[&str]) {
-        let changed = self.groups.entry(group.to_owned()).or_default();
-        for key in keys {
-            let changed = changed.get_or_insert_default();
-            let bytes = self.key_bytes + key.len() + size_of::<String>();
-            if bytes > limits::VIEW_NEWS_BYTES_MAX {
-                break;
-            }
-            if changed.insert((*key).to_owned()) {
-                self.key_bytes = bytes;
-            }
+    fn add(&mut self, group: &str, notice: ViewNotice) {
+        let unsent = self.groups.entry(group.to_owned()).or_default();
+        let bytes: usize = notice.rows.iter().map(|row| 8 + size_of_val(&row.hashes[..])).sum();
+        unsent.steps.extend(notice.steps);
+        unsent.has_unlisted_rows |=
+            notice.has_unlisted_rows || self.row_bytes + bytes > limits::VIEW_NEWS_BYTES_MAX;
+        if unsent.has_unlisted_rows {
+            unsent.rows.clear();
+        } else {
+            self.row_bytes += bytes;
+            unsent.rows.extend(notice.rows);
         }
     }
 
     fn into_message(self) -> ViewSteps {
-        let groups = self.groups.into_iter().map(|(name, keys)| view_steps::Group {
+        let row = |ChangedRow { table, hashes }| view_steps::Row { table, hashes };
+        let step = |(Shard(feed), number)| view_steps::Step { feed, number };
+        let groups = self.groups.into_iter().map(|(name, notice)| view_steps::Group {
             name,
-            has_changed_rows: keys.is_some(),
-            keys: keys.into_iter().flatten().collect(),
+            has_changed_rows: notice.has_unlisted_rows || !notice.rows.is_empty(),
+            keys: Vec::new(),
+            rows: notice.rows.into_iter().map(row).collect(),
+            steps: notice.steps.into_iter().map(step).collect(),
         });
         ViewSteps { groups: groups.collect() }
     }
@@ -108,12 +111,17 @@ async fn send(
 }
 
 /// Wakes who waits here for the steps of another node.
-pub(super) fn receive(watchers: &ChangeWatchers, message: Bytes) -> Result<Bytes, Status> {
+pub(super) fn receive(watchers: &ViewWatchers, message: Bytes) -> Result<Bytes, Status> {
     let steps = ViewSteps::decode(message)
         .map_err(|error| Status::invalid_argument(format!("malformed: {error}")))?;
-    for group in &steps.groups {
-        let keys: Vec<&str> = group.keys.iter().map(String::as_str).collect();
-        watchers.wake_view(&group.name, group.has_changed_rows, &keys);
+    for group in steps.groups {
+        let row = |view_steps::Row { table, hashes }| ChangedRow { table, hashes };
+        let notice = ViewNotice {
+            steps: group.steps.iter().map(|step| (Shard(step.feed), step.number)).collect(),
+            has_unlisted_rows: group.has_changed_rows && group.rows.is_empty(),
+            rows: group.rows.into_iter().map(row).collect(),
+        };
+        watchers.hear(&group.name, &notice);
     }
     Ok(Bytes::new())
 }
@@ -121,26 +129,22 @@ pub(super) fn receive(watchers: &ChangeWatchers, message: Bytes) -> Result<Bytes
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stead_common::Address;
 
     #[test]
-    fn steps_are_joined_and_too_many_keys_are_left_out() {
-        let (mut unsent, large) = (State::default(), "k".repeat(limits::VIEW_NEWS_BYTES_MAX));
-        unsent.add("few", &["a"]);
-        unsent.add("few", &["a", "b"]);
-        unsent.add("few", &[]);
-        unsent.add("none", &[]);
-        unsent.add("many", &[&large]);
-        let watchers = ChangeWatchers::default();
-        let watches = [
-            watchers.watch(Address::new("few", "a")),
-            watchers.watch(Address::new("none", "")),
-            watchers.watch_rows("none"),
-            watchers.watch_rows("many"),
-            watchers.watch(Address::new("many", large)),
-        ];
+    fn steps_are_joined_and_too_many_rows_wake_all() {
+        let mut unsent = State::default();
+        let many = vec![1; limits::VIEW_NEWS_BYTES_MAX];
+        for (group, ids) in
+            [("few", &[1][..]), ("few", &[2]), ("none", &[]), ("many", &many), ("many", &[1])]
+        {
+            let rows = ids.iter().map(|id| ChangedRow { table: 0, hashes: vec![*id] }).collect();
+            unsent.add(group, ViewNotice { rows, ..ViewNotice::default() });
+        }
+        let watchers = ViewWatchers::default();
+        let watches = [("few", 1), ("few", 2), ("few", 3), ("none", 3), ("many", 3)]
+            .map(|(group, id)| watchers.view(group).rows(0, &[(0, id)]));
         receive(&watchers, unsent.into_message().encode_to_vec().into()).unwrap();
-        assert_eq!(watches.map(|watch| watch.count()), [1, 1, 0, 1, 0]);
+        assert_eq!(watches.map(|mut watch| watch.take_changes()), [true, true, false, false, true]);
         assert!(receive(&watchers, Bytes::from_static(b"\xff")).is_err());
     }
 }

@@ -1,70 +1,67 @@
 //! Whether a new module computes the rows of a view as the modules did that wrote them. Most deployments change other
-//! code, and the comparison spares them a rebuild: it only reads.
+//! code, and the comparison spares them a rebuild. The audit runs it for each entity.
 //!
-//! If the old and the new code compute different rows for a new event during the comparison, the event waits until the
-//! comparison has ended, and fresh queries wait for the event. If the new code accepts an event that an operator has
-//! skipped, the view is rebuilt with that event, unless the journal is trimmed.
+//! Until it has ended, both the old and the new code compute each new event, and a difference ends it too. If the new
+//! code accepts an event that an operator has skipped, the view is rebuilt with that event, unless the journal is trimmed.
 
-use crate::limits;
+use std::sync::Arc;
+
 use crate::reader::subscription::view_of;
 use crate::view::record::RowSet;
-use stead_journal::{EntityFilter, Journal};
+use stead_common::{Address, Digest};
+use stead_journal::{EventPage, Journal, StoreError};
 use stead_registry::verification::rows::{self, RowVerdict};
-use stead_registry::{DeployError, Registry};
+use stead_registry::{DeployError, Registry, Service};
 
-/// Tries until it knows.
-pub async fn agrees(registry: Registry, journal: Journal, service: String, set: RowSet) -> bool {
-    let journal_name = Some(set.definition.journal.as_str().into());
-    let limit = limits::LIST_PAGE_MAX;
-    let mut rest = EntityFilter { journal: journal_name, limit, ..EntityFilter::default() };
-    loop {
-        // At first, steps with the old code may still be running.
-        tokio::time::sleep(limits::VIEW_BUILDING_LOOK_EVERY).await;
-        match compare(&registry, &journal, &service, &set, &mut rest).await {
-            Ok(agrees) => return agrees,
-            Err(DeployError::Journal(error)) => {
-                tracing::warn!(service, error, "cannot compare the rows of a view yet");
-            }
-            Err(error) => {
-                tracing::warn!(service, %error, "cannot compare the rows of a view");
-                return false;
-            }
-        }
-    }
+/// Rows that several modules have written.
+#[derive(Clone, PartialEq)]
+pub struct WantedComparison {
+    pub service: String,
+    pub rows: RowSet,
+    /// The newest of them.
+    pub module: Digest,
+    /// A new table waits for the result, and requests may wait for that table.
+    pub is_urgent: bool,
 }
 
-async fn compare(
-    registry: &Registry,
-    journal: &Journal,
-    service: &str,
-    set: &RowSet,
-    rest: &mut EntityFilter,
-) -> Result<bool, DeployError> {
-    let mut views = Vec::new();
-    for module in set.digests() {
-        views.push(view_of(registry, module, service).await?);
+/// The view in each of those modules.
+pub struct ComparedCode {
+    pub new: Arc<Service>,
+    older: Vec<Arc<Service>>,
+}
+
+impl ComparedCode {
+    pub async fn load(registry: &Registry, wanted: &WantedComparison) -> Result<Self, DeployError> {
+        let mut older = Vec::new();
+        for module in wanted.rows.digests() {
+            older.push(view_of(registry, module, &wanted.service).await?);
+        }
+        let new = older.pop().ok_or_else(|| DeployError::invalid("the rows name no module"))?;
+        Ok(Self { new, older })
     }
-    let Some((new, older)) = views.split_last() else { return Ok(false) };
-    loop {
-        let page = journal.entities(rest).await?;
-        for entity in page.entities {
-            let address = entity.address;
-            for old in older {
-                let agrees = match rows::compare(journal, Some(old), new, &address).await? {
+
+    /// `first` has the entity's oldest events.
+    pub async fn agrees(
+        &self,
+        journal: &Journal,
+        set: &RowSet,
+        address: &Address,
+        first: &EventPage,
+    ) -> Result<bool, StoreError> {
+        for old in &self.older {
+            let agrees =
+                match rows::compare_from(journal, Some(old), &self.new, address, first.clone())
+                    .await?
+                {
                     RowVerdict::Same => true,
                     // An entity that is only blocked catches up with the new code.
-                    RowVerdict::AcceptsMore => !set.has_skips,
+                    RowVerdict::AcceptsMore => !set.has_skips && !set.lacks_modules,
                     RowVerdict::Differs | RowVerdict::Fails(_) => false,
                 };
-                if !agrees {
-                    tracing::info!(service, %address, "new code gives a view another row");
-                    return Ok(false);
-                }
+            if !agrees {
+                return Ok(false);
             }
-            rest.after = Some(address);
         }
-        if !page.more {
-            return Ok(true);
-        }
+        Ok(true)
     }
 }

@@ -4,14 +4,18 @@
 //! so that a retry waits for the same one, and it remembers that a view has reached it, so that later queries with the
 //! token read nothing. Queries that wait at the same time share their reads.
 //!
+//! The owner of a feed tells its end and the view's position from memory. The store is read only for the feeds of which
+//! no owner can tell them.
+//!
 //! A fresh method waits for the ends of all feeds. The calls that arrive before these are read share one whole wait.
 //!
 //! An atomic command is acknowledged before its participants' events are in their feeds. So an end counts only once the
 //! writes that were pending at first sight are stored.
 //!
 //! A query ignores the tokens of journals that its views do not read. A token that is old, forged, or from before a
-//! restore waits no longer than a new one. In a cluster, an event of another journal in the same shard can add 100 ms
-//! to the wait, and a view that is pausing on another node can add a second.
+//! restore waits no longer than a new one. In a cluster, a view that is pausing on another node can add a second.
+
+mod known_tokens;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Weak};
@@ -22,16 +26,24 @@ use parking_lot::Mutex;
 
 use crate::limits;
 use crate::reader::shard_position::{FEED_START, is_recovered};
-use crate::reader::stores::GroupStores;
+use crate::reader::stores::{GroupStores, reader_name};
 use crate::request::{Request, WriteToken};
+use crate::view::freshness::known_tokens::{KnownTokens, TokenState};
 use crate::view::projection::is_delayed;
 use stead_common::clock::{self, Instant};
 use stead_common::test_hooks::{Safeguard, lacks};
 use stead_common::{Address, Shard, Status, backoff};
-use stead_journal::{FeedEnd, StoreError};
+use stead_journal::{FeedEnd, FeedProgress, FeedRead, StoreError};
 use stead_tables::ViewTable;
 
 type FeedOffsets = HashMap<Shard, u64>;
+
+/// What a table has yet to read for a query.
+struct FeedGoal {
+    open: FeedOffsets,
+    /// The feeds in which it is far enough, but may have left entities behind.
+    doubtful: Vec<Shard>,
+}
 
 /// Ends when a table has all writes from before its beginning.
 type FreshWait = BoxFuture<'static, Result<(), StoreError>>;
@@ -54,7 +66,7 @@ struct Inner {
 
 impl Freshness {
     pub fn new(stores: GroupStores) -> Self {
-        let known = KnownTokens { new: HashMap::new(), old: HashMap::new(), since: clock::now() };
+        let known = KnownTokens::new();
         let (ends, positions, next_waits, turn) = Default::default();
         Self(Arc::new(Inner { stores, ends, positions, known: known.into(), next_waits, turn }))
     }
@@ -146,13 +158,13 @@ impl Inner {
         tokens: &[WriteToken],
         arrived: Instant,
     ) -> Result<bool, StoreError> {
-        self.reach_goal(table, self.goal(table.id, tokens, arrived).await?).await?;
+        let doubtful = self.reach_goal(table, self.goal(table, tokens, arrived).await?).await?;
         // After the positions: a step stores both, so an entity that one has passed over is listed by now.
-        if self.has_laggard(table, tokens).await? {
+        if self.has_laggard(table, tokens, &doubtful).await? {
             return Ok(false);
         }
         if tokens.iter().any(|token| token.entity.is_none()) {
-            self.outwait_delays(table).await?;
+            self.outwait_delays(table, &doubtful).await?;
         }
         let mut known = self.known.lock();
         tokens.iter().for_each(|token| known.set(table.id, *token, TokenState::Reached));
@@ -163,83 +175,132 @@ impl Inner {
         let turn = self.turn.lock().await;
         // A call that comes later may know of a write behind these ends.
         self.next_waits.lock().remove(&table.id);
-        let feeds = (0..self.stores.journal.feeds()).map(Shard).collect();
-        let ends = self.ends_after(clock::now(), feeds).await?;
+        let feeds: Vec<Shard> = (0..self.stores.journal.feeds()).map(Shard).collect();
+        let told = self.ask(&table, &feeds).await;
+        let (mut open, untold) = told_ends(&told, feeds);
+        let stored_ends = self.ends_after(clock::now(), untold).await?;
         drop(turn);
-        self.reach_goal(&table, self.complete_ends(ends).await?).await?;
-        self.outwait_delays(&table).await
+        open.extend(self.complete_ends(stored_ends).await?);
+        let doubtful = self.reach_goal(&table, FeedGoal::new(open, &told)).await?;
+        self.outwait_delays(&table, &doubtful).await
+    }
+
+    async fn ask(&self, table: &ViewTable, feeds: &[Shard]) -> Vec<FeedProgress> {
+        let name = reader_name(&table.group, Some(table));
+        self.stores.journal.running_readers().ask(&name, feeds).await
     }
 
     /// A position also passes the events that a step has put off. Returns once their entities have caught up or are blocked.
-    async fn outwait_delays(&self, table: &ViewTable) -> Result<(), StoreError> {
-        let steps =
-            self.stores.journal.change_watchers().watch(Address::new(table.group.as_str(), ""));
-        let mut count = steps.count();
-        let mut open = self.delayed(table).await?;
+    async fn outwait_delays(&self, table: &ViewTable, feeds: &[Shard]) -> Result<(), StoreError> {
+        let view = self.stores.journal.view_watchers().view(&table.group);
+        let mut steps = view.steps();
+        let mut open = self.delayed(table, feeds).await?;
         while !open.is_empty() {
-            _ = tokio::time::timeout(limits::WRITE_TOKEN_LOOK_EVERY, steps.after(count)).await;
-            count = steps.count();
-            let still = self.delayed(table).await?;
+            _ = tokio::time::timeout(limits::WRITE_TOKEN_LOOK_EVERY, steps.changed()).await;
+            let still = self.delayed(table, feeds).await?;
             open.retain(|address| still.contains(address));
         }
         Ok(())
     }
 
-    async fn delayed(&self, table: &ViewTable) -> Result<HashSet<Address>, StoreError> {
-        let feeds: Vec<Shard> = (0..self.stores.journal.feeds()).map(Shard).collect();
+    async fn delayed(
+        &self,
+        table: &ViewTable,
+        feeds: &[Shard],
+    ) -> Result<HashSet<Address>, StoreError> {
         let most = feeds.len() * limits::LAGGARDS_MAX;
-        let laggards = self.stores.database.laggards(table, &feeds, most).await?;
+        let laggards = self.stores.database.laggards(table, feeds, most).await?;
         Ok(laggards.into_iter().filter(is_delayed).map(|it| it.address).collect())
     }
 
-    async fn reach_goal(&self, table: &ViewTable, mut goal: FeedOffsets) -> Result<(), StoreError> {
-        let name = table.group.as_str();
-        let steps = self.stores.journal.change_watchers().watch(Address::new(name, ""));
+    /// Returns the feeds in which the table may have left entities behind.
+    async fn reach_goal(
+        &self,
+        table: &ViewTable,
+        mut goal: FeedGoal,
+    ) -> Result<Vec<Shard>, StoreError> {
+        let view = self.stores.journal.view_watchers().view(&table.group);
+        let mut steps = view.steps();
         let positions = self.positions_of(table.id);
-        loop {
-            let (began, count) = (clock::now(), steps.count());
+        let mut reached = FeedOffsets::new();
+        let mut searched_at = clock::now();
+        let mut looks = 0;
+        while !goal.open.is_empty() {
+            let began = clock::now();
+            steps.mark_unchanged();
+            let mut untold: BTreeSet<Shard> = goal.open.keys().copied().collect();
+            let feeds: Vec<Shard> = untold.iter().copied().collect();
+            for progress in self.ask(table, &feeds).await {
+                untold.remove(&progress.feed);
+                raise(&mut reached, progress.feed, progress.read);
+                goal.note(progress.feed, progress.read, progress.has_laggards);
+            }
             let read = |feeds: Vec<Shard>| async move {
                 let found = self.stores.database.positions_in(table, &feeds).await?;
                 Ok(found.iter().map(|it| (it.shard, it.offset)).collect())
             };
-            let at = positions.after(began, goal.keys().copied().collect(), read).await?;
-            goal.retain(|shard, end| at.get(shard).copied().unwrap_or(FEED_START) < *end);
-            if goal.is_empty() {
-                return Ok(());
+            for (feed, offset) in positions.after(began, untold, read).await? {
+                raise(&mut reached, feed, offset);
+                goal.note(feed, offset, true);
             }
-            for shard in goal.keys() {
-                self.stores.journal.feed_notifier().urge(&table.journal, *shard);
+            if !goal.open.is_empty() && searched_at.elapsed() >= limits::WRITE_TOKEN_LOOK_EVERY {
+                self.search_feeds(table, &mut goal, &mut reached).await?;
+                searched_at = clock::now();
             }
-            let look = tokio::time::timeout(limits::WRITE_TOKEN_LOOK_EVERY, steps.after(count));
-            if look.await.is_err() {
-                // After a fail-over the feeds may be shorter than they were.
-                let ends = self.ends_after(began, goal.keys().copied().collect()).await?;
-                for (shard, end) in &mut goal {
-                    *end = ends.get(shard).map_or(FEED_START, |now| now.offset.min(*end));
-                }
+            if goal.open.is_empty() {
+                break;
             }
-            tokio::time::sleep_until(began + limits::WRITE_TOKEN_LOOK_PAUSE).await;
+            // A commit of another journal moves the table on without a step.
+            looks += 1;
+            let pause =
+                backoff(looks, limits::WRITE_TOKEN_LOOK_PAUSE, limits::WRITE_TOKEN_LOOK_EVERY);
+            _ = tokio::time::timeout(pause, steps.changed()).await;
+            let next = began + limits::WRITE_TOKEN_LOOK_PAUSE;
+            if clock::now() < next {
+                tokio::time::sleep_until(next).await;
+            }
         }
+        Ok(goal.doubtful)
+    }
+
+    /// Looks whether the feeds have anything for the table. Their owner may be gone, or a fail-over may have shortened them.
+    async fn search_feeds(
+        &self,
+        table: &ViewTable,
+        goal: &mut FeedGoal,
+        reached: &mut FeedOffsets,
+    ) -> Result<(), StoreError> {
+        let limit = (limits::FEED_PAGE_EVENTS / goal.open.len()).max(limits::GROUP_PAGE_EVENTS_MIN);
+        let mut reads = Vec::new();
+        for &shard in goal.open.keys() {
+            let from_offset = reached.get(&shard).copied().unwrap_or(FEED_START);
+            reads.push(FeedRead { shard, from_offset, limit });
+        }
+        // The first event of its journal ends the search.
+        let pages = self.stores.journal.journal_pages(&table.journal, &reads, 1).await?;
+        for (read, found) in reads.iter().zip(pages) {
+            let passed = if found.is_last { u64::MAX } else { found.page.next_offset };
+            let unread = found.page.entries.first().map_or(passed, |entry| entry.offset);
+            raise(reached, read.shard, unread);
+            goal.note(read.shard, unread, true);
+        }
+        Ok(())
     }
 
     /// The offset that the group has to reach in each feed.
     async fn goal(
         &self,
-        id: u64,
+        table: &ViewTable,
         tokens: &[WriteToken],
         arrived: Instant,
-    ) -> Result<FeedOffsets, StoreError> {
-        let mut goal = FeedOffsets::new();
-        let mut raise = |shard, end: u64| {
-            let offset = goal.entry(shard).or_default();
-            *offset = end.max(*offset);
-        };
+    ) -> Result<FeedGoal, StoreError> {
+        let mut open = FeedOffsets::new();
         let (mut new, mut feeds) = (Vec::new(), BTreeSet::new());
         for token in tokens {
-            let known = self.known.lock().get(id, *token);
+            let known = self.known.lock().get(table.id, *token);
             match (token.entity.map(|entity| self.feed_of(entity.shard)), known) {
                 (_, Some(TokenState::Reached)) => {}
-                (Some(feed), Some(TokenState::Before(end))) => raise(feed, end),
+                (Some(feed), Some(TokenState::Before(end))) => raise(&mut open, feed, end),
                 (Some(feed), None) => {
                     new.push((*token, feed));
                     feeds.insert(feed);
@@ -247,13 +308,16 @@ impl Inner {
                 (None, _) => feeds.extend((0..self.stores.journal.feeds()).map(Shard)),
             }
         }
-        let ends = self.complete_ends(self.ends_after(arrived, feeds).await?).await?;
+        let feeds = Vec::from_iter(feeds);
+        let told = self.ask(table, &feeds).await;
+        let (mut ends, untold) = told_ends(&told, feeds);
+        ends.extend(self.complete_ends(self.ends_after(arrived, untold).await?).await?);
         for (token, feed) in new {
             let end = ends.get(&feed).copied().unwrap_or(FEED_START);
-            self.known.lock().set(id, token, TokenState::Before(end));
+            self.known.lock().set(table.id, token, TokenState::Before(end));
         }
-        ends.into_iter().for_each(|(feed, end)| raise(feed, end));
-        Ok(goal)
+        ends.into_iter().for_each(|(feed, end)| raise(&mut open, feed, end));
+        Ok(FeedGoal::new(open, &told))
     }
 
     async fn complete_ends(
@@ -297,14 +361,13 @@ impl Inner {
         &self,
         table: &ViewTable,
         tokens: &[WriteToken],
+        doubtful: &[Shard],
     ) -> Result<bool, StoreError> {
         let entities: Vec<_> = tokens.iter().filter_map(|token| token.entity).collect();
         let mut feeds: Vec<Shard> = entities.iter().map(|it| self.feed_of(it.shard)).collect();
         feeds.sort_unstable();
         feeds.dedup();
-        if feeds.is_empty() {
-            return Ok(false);
-        }
+        feeds.retain(|feed| doubtful.contains(feed));
         let most = feeds.len() * limits::LAGGARDS_MAX;
         let laggards = self.stores.database.laggards(table, &feeds, most).await?;
         let mut lagging = laggards.iter().filter(|laggard| !is_recovered(laggard));
@@ -327,6 +390,36 @@ impl Inner {
     }
 }
 
+impl FeedGoal {
+    fn new(open: FeedOffsets, told: &[FeedProgress]) -> Self {
+        let mut goal = Self { open, doubtful: Vec::new() };
+        for progress in told {
+            goal.note(progress.feed, progress.read, progress.has_laggards);
+        }
+        goal
+    }
+
+    fn note(&mut self, feed: Shard, read: u64, may_have_laggards: bool) {
+        if self.open.get(&feed).is_some_and(|end| *end <= read) {
+            self.open.remove(&feed);
+            self.doubtful.extend(may_have_laggards.then_some(feed));
+        }
+    }
+}
+
+/// The ends that owners have told, and the other feeds.
+fn told_ends(told: &[FeedProgress], feeds: Vec<Shard>) -> (FeedOffsets, BTreeSet<Shard>) {
+    let ends: FeedOffsets =
+        told.iter().filter_map(|progress| Some((progress.feed, progress.end?))).collect();
+    let untold = feeds.into_iter().filter(|feed| !ends.contains_key(feed)).collect();
+    (ends, untold)
+}
+
+fn raise(offsets: &mut FeedOffsets, feed: Shard, offset: u64) {
+    let known = offsets.entry(feed).or_default();
+    *known = offset.max(*known);
+}
+
 /// Offsets that one query at a time reads for all that wait.
 #[derive(Default)]
 struct SharedRead<T> {
@@ -344,6 +437,9 @@ impl<T: Clone> SharedRead<T> {
         feeds: BTreeSet<Shard>,
         read: impl FnOnce(Vec<Shard>) -> F,
     ) -> Result<HashMap<Shard, T>, StoreError> {
+        if feeds.is_empty() {
+            return Ok(HashMap::new());
+        }
         self.wanted.lock().extend(&feeds);
         let mut found = self.found.lock().await;
         if feeds.iter().any(|feed| found.get(feed).is_none_or(|(began, _)| *began <= since)) {
@@ -360,50 +456,5 @@ impl<T: Clone> SharedRead<T> {
             .into_iter()
             .filter_map(|feed| Some((feed, found.get(&feed)?.1.clone()?)))
             .collect())
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum TokenState {
-    /// The write is before this offset of its feed.
-    Before(u64),
-    Reached,
-}
-
-/// By table and token, in two generations. A token that was forgotten only costs its reads again.
-struct KnownTokens {
-    new: HashMap<(u64, WriteToken), TokenState>,
-    old: HashMap<(u64, WriteToken), TokenState>,
-    /// When `new` began.
-    since: Instant,
-}
-
-impl KnownTokens {
-    /// Removes the tokens that the group has reached.
-    fn keep_open(&mut self, id: u64, tokens: &mut Vec<WriteToken>) {
-        let age = self.since.elapsed();
-        if age >= limits::WRITE_TOKEN_KNOWN_FOR * 2 {
-            self.new.clear();
-        }
-        if age >= limits::WRITE_TOKEN_KNOWN_FOR {
-            self.next_generation();
-        }
-        tokens.retain(|token| self.get(id, *token) != Some(TokenState::Reached));
-    }
-
-    fn get(&self, id: u64, token: WriteToken) -> Option<TokenState> {
-        let key = (id, token);
-        self.new.get(&key).or_else(|| self.old.get(&key)).copied()
-    }
-
-    fn set(&mut self, id: u64, token: WriteToken, state: TokenState) {
-        if self.new.len() >= limits::WRITE_TOKENS_KNOWN_MAX / 2 {
-            self.next_generation();
-        }
-        self.new.insert((id, token), state);
-    }
-
-    fn next_generation(&mut self) {
-        (self.old, self.since) = (std::mem::take(&mut self.new), clock::now());
     }
 }

@@ -1,5 +1,6 @@
-//! Queries of views that are answered again when rows have changed.
+//! Queries of views that are answered again when rows have changed which they could show.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -7,9 +8,10 @@ use futures_util::future::select_all;
 
 use crate::limits;
 use crate::request::Request;
-use crate::view::query::Views;
-use stead_common::{Address, Code, Status, clock};
-use stead_journal::ChangeWatch;
+use crate::view::query::{ViewCall, Views};
+use stead_common::{Code, Status, clock};
+use stead_journal::RowWatch;
+use stead_query::LiveKey;
 
 impl Views {
     /// Calls a method now and after each change of its rows, and publishes each reply. Returns when other rows are
@@ -20,33 +22,21 @@ impl Views {
         every: Duration,
         mut publish: impl FnMut(Option<Bytes>) -> Result<(), Status>,
     ) -> Result<(), Status> {
-        let (mut served, journal) = (self.served.watch(), &self.stores.journal);
-        let call = self.prepare(request).await?;
-        let key = call.key().transpose()?;
-        let changes = call.tables.iter().map(|table| match key.clone() {
-            Some(id) => journal
-                .change_watchers()
-                .watch(Address { journal: table.group.as_str().into(), id }),
-            None => journal.change_watchers().watch_rows(&table.group),
-        });
-        let changes: Vec<ChangeWatch> = changes.collect();
-        // The news of other nodes may be lost.
-        let unheard = (!journal.owned_shards().is_alone()).then_some(limits::LIVE_VIEW_LOOK_EVERY);
-        let look = call
-            .uses_clock()
-            .then_some(limits::QUERY_CLOCK_LOOK_EVERY)
-            .into_iter()
-            .chain(unheard)
-            .min();
+        let mut call = self.prepare(request).await?;
+        let tables = call.tables.clone();
+        let mut checks = Vec::new();
+        for table in &tables {
+            checks.push(self.notice_checks.begin(&self.stores, table).await);
+        }
+        let mut watches = self.watches(&call)?;
+        let mut replaced = pin!(self.served.replaced(&tables));
         loop {
             let turn = self.live_reads.acquire().await;
             let began = clock::now();
-            let changed = changes
-                .iter()
-                .map(|it| (it, it.count()))
-                .map(|(it, count)| Box::pin(it.after(count)));
-            let changed = select_all(changed);
-            let answer = self.answer(&call).await;
+            for watch in &mut watches {
+                watch.take_changes();
+            }
+            let answer = self.answer(&mut call).await;
             drop(turn);
             // A total that takes long must not take the database for itself.
             let next =
@@ -56,12 +46,34 @@ impl Views {
                 reply => publish(Some(reply?))?,
             }
             tokio::select! {
-                _ = changed => {}
-                // An error means that the node stops.
-                _ = served.changed() => return Ok(()),
-                () = tokio::time::sleep(look.unwrap_or_default()), if look.is_some() => {}
+                biased;
+                () = &mut replaced => return Ok(()),
+                () = any_change(&mut watches) => {}
+                () = tokio::time::sleep(limits::QUERY_CLOCK_LOOK_EVERY), if call.uses_clock() => {}
             }
             tokio::time::sleep_until(next).await;
         }
     }
+
+    fn watches(&self, call: &ViewCall<'_>) -> Result<Vec<RowWatch>, Status> {
+        let entity = call.key().transpose()?;
+        let mut watches = Vec::new();
+        for (source, table) in call.tables.iter().enumerate() {
+            let keys = match &call.read {
+                Some(read) => read.live_keys(source, &table.layout),
+                None => entity.iter().map(|id| LiveKey::of_entity(id.as_str())).collect(),
+            };
+            let view = self.stores.journal.view_watchers().view(&table.group);
+            watches.extend(keys.iter().map(|key| view.rows(key.table, &key.cells)));
+        }
+        Ok(watches)
+    }
+}
+
+/// A request that no row can match has no watches.
+async fn any_change(watches: &mut [RowWatch]) {
+    if watches.is_empty() {
+        return std::future::pending().await;
+    }
+    select_all(watches.iter_mut().map(|watch| Box::pin(watch.changed()))).await;
 }

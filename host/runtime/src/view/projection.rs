@@ -10,6 +10,7 @@ use crate::limits::VIEW_STEP_ROW_BYTES_MAX;
 use crate::printed;
 use crate::reader::entity_events::EntityEvents;
 use crate::reader::shard_position::is_recovered;
+use crate::reader::sink::ConsumeResult;
 use stead_common::{Address, Message, Seq};
 use stead_journal::{Journal, Laggard, StoreError, StoredEvent};
 use stead_registry::history::{self, History, HistoryStep};
@@ -19,7 +20,8 @@ use stead_registry::{Service, ViewSchema};
 use stead_tables::{NewViewRow, RowWrite, StoredViewRow, ViewTable};
 use stead_wasm::{PoolError, StateChange, TimedEvent};
 
-const HELD_BACK: &str =
+/// Ends the step. Earlier releases have stored it with laggards.
+pub const HELD_BACK: &str =
     "new code gives another row, so the event waits until the old and the new code are compared";
 pub const STEP_IS_FULL: &str =
     "its rows did not fit into one step with the others; it continues by itself";
@@ -27,45 +29,6 @@ pub const STEP_IS_FULL: &str =
 /// Whether an entity lags behind although none of its events fails. One that is catching up has no error.
 pub fn is_delayed(laggard: &Laggard) -> bool {
     !is_recovered(laggard) && ["", HELD_BACK, STEP_IS_FULL].contains(&laggard.error.as_str())
-}
-
-/// How far the events of one entity were consumed.
-pub struct ConsumeResult {
-    pub address: Address,
-    /// The next event to consume.
-    pub next: Seq,
-    /// How many of the given events were not consumed.
-    pub left: usize,
-    /// Why the next event failed.
-    pub fault: Option<String>,
-    /// How long its consumer wants to be left alone.
-    pub retry_after: Option<std::time::Duration>,
-    pub row: Option<RowWrite>,
-    /// About the size of the rows that were read and computed.
-    pub bytes: usize,
-    /// The entity was deleted, and its row stays.
-    pub keeps_row: bool,
-    /// It was blocked before, and nothing has changed.
-    pub stays_blocked: bool,
-}
-
-impl ConsumeResult {
-    /// No event is consumed. The row of an earlier life goes all the same, or a skip could pass it on to the next.
-    pub fn before(entity: &EntityEvents, fault: Option<String>) -> Self {
-        let (address, next, left) = (entity.address.clone(), entity.next, entity.events.len());
-        let row = entity.begins_life.then(|| RowWrite::deletion(address.id.to_string()));
-        Self {
-            address,
-            next,
-            left,
-            fault,
-            retry_after: None,
-            row,
-            bytes: 0,
-            keeps_row: false,
-            stays_blocked: false,
-        }
-    }
 }
 
 /// The code of a view.
@@ -247,7 +210,9 @@ impl Projection<'_> {
         }
         let change = change.map_err(|error| error.to_string())??;
         if let Some(author) = self.author
-            && !Box::pin(rows::agrees(author, self.service, key, before, events, &change)).await
+            && !Box::pin(rows::agrees(author, self.service, key, before, events, &change))
+                .await
+                .map_err(|error| error.to_string())?
         {
             return Err(HELD_BACK.into());
         }

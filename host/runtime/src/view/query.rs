@@ -12,6 +12,7 @@ use crate::limits;
 use crate::reader::stores::GroupStores;
 use crate::request::Request;
 use crate::view::freshness::Freshness;
+use crate::view::notice_check::NoticeChecks;
 use crate::view::served::{ServedViews, WantedView};
 use stead_common::{EntityId, Status, clock};
 use stead_journal::Journal;
@@ -27,7 +28,8 @@ pub struct Views {
     pub(crate) stores: GroupStores,
     pub(crate) served: Arc<ServedViews>,
     pub(super) live_reads: Arc<Semaphore>,
-    pub(crate) freshness: Freshness,
+    pub(super) freshness: Freshness,
+    pub(super) notice_checks: NoticeChecks,
     learned: Arc<LearnedIndexes>,
 }
 
@@ -43,6 +45,8 @@ pub(super) struct ViewCall<'r> {
     view: &'r ViewSchema,
     method: &'r ViewMethod,
     pub tables: Vec<Arc<ViewTable>>,
+    /// None for a get method.
+    pub read: Option<PageRead>,
 }
 
 /// One page of an operator's query.
@@ -64,6 +68,7 @@ impl Views {
             freshness: Freshness::new(stores.clone()),
             stores,
             served: Arc::default(),
+            notice_checks: NoticeChecks::default(),
             live_reads: Arc::new(Semaphore::new(limits::QUERY_READERS_OF_LIVE)),
             learned: Arc::new(learned),
         }
@@ -77,11 +82,11 @@ impl Views {
     /// yet, unless the request has their write tokens or the method is fresh.
     pub async fn call(&self, request: &Request) -> Result<Bytes, Status> {
         let answer = async {
-            let call = match Self::may_wait(request) {
+            let mut call = match Self::may_wait(request) {
                 true => Box::pin(self.caught_up(request)).await?.0,
                 false => self.prepare(request).await?,
             };
-            self.answer(&call).await
+            self.answer(&mut call).await
         };
         let late =
             || Status::deadline_exceeded("the deadline passed before the query had its answer");
@@ -143,7 +148,7 @@ impl Views {
             }
             wanted.push((name, service.module.digest, &view.definition));
         }
-        let tables = self.served.tables(&wanted, Some(query.read.query())).await?;
+        let tables = self.served.tables(&wanted, Some(&query.read)).await?;
         if is_first && is_fresh {
             self.require_complete(&tables).await?;
         }
@@ -163,42 +168,43 @@ impl Views {
             return Err(Status::unimplemented(format!("{} is no method of the view", method.path)));
         };
         let module = service.module.digest;
-        let own = [(service.name.as_str(), module, &*view.definition)];
-        let tables = match method {
-            ViewMethod::Get => self.served.tables(&own, None).await?,
+        let Request { payload, metadata, .. } = request;
+        let mut wanted: Vec<WantedView> = vec![(service.name.as_str(), module, &*view.definition)];
+        let mut read = match method {
+            ViewMethod::Get => None,
             ViewMethod::List(list) => {
-                let query = list.read(view, &request.payload)?.1;
-                self.served.tables(&own, Some(&query)).await?
+                let (request, query) = list.read(view, payload)?;
+                Some(list.query.read(request, metadata, Some(query))?)
             }
             ViewMethod::Query(declared) => {
                 let views = declared.query.query().services().zip(&declared.definitions);
-                let wanted: Vec<WantedView> =
-                    views.map(|(name, it)| (&**name, module, &**it)).collect();
-                self.served.tables(&wanted, Some(declared.query.query())).await?
+                wanted = views.map(|(name, it)| (&**name, module, &**it)).collect();
+                Some(declared.query.read(declared.query.decode(payload)?, metadata, None)?)
             }
         };
-        Ok(ViewCall { request, view, method, tables })
+        let tables = self.served.tables(&wanted, read.as_ref()).await?;
+        if let Some(read) = &mut read {
+            read.adapt_to(&layouts(&tables));
+        }
+        Ok(ViewCall { request, view, method, tables, read })
     }
 
     /// Answers from the rows as they are.
-    pub(super) async fn answer(&self, call: &ViewCall<'_>) -> Result<Bytes, Status> {
-        let Request { payload, metadata, .. } = call.request;
-        match call.method {
-            ViewMethod::Get => self.get(call).await,
-            ViewMethod::List(list) => {
-                let (request, query) = list.read(call.view, payload)?;
-                let read = list.query.read(request, metadata, Some(query))?;
-                let (answer, took) = self.run(&list.query, &list.readers, &read, call).await?;
+    pub(super) async fn answer(&self, call: &mut ViewCall<'_>) -> Result<Bytes, Status> {
+        if let Some(read) = &mut call.read {
+            read.set_time(clock::unix_ms());
+        }
+        match (call.method, &call.read) {
+            (ViewMethod::Get, _) | (_, None) => self.get(call).await,
+            (ViewMethod::List(list), Some(read)) => {
+                let (answer, took) = self.run(&list.query, &list.readers, read, call).await?;
                 if took > limits::VIEW_LIST_SLOW_AFTER {
                     self.learn(call, read.query());
                 }
                 Ok(answer)
             }
-            ViewMethod::Query(declared) => {
-                let mut read =
-                    declared.query.read(declared.query.decode(payload)?, metadata, None)?;
-                read.adapt_to(&layouts(&call.tables));
-                Ok(self.run(&declared.query, &declared.readers, &read, call).await?.0)
+            (ViewMethod::Query(declared), Some(read)) => {
+                Ok(self.run(&declared.query, &declared.readers, read, call).await?.0)
             }
         }
     }

@@ -7,6 +7,7 @@ mod losses;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt;
 use tokio::sync::watch;
@@ -18,13 +19,14 @@ use crate::reader::stores::GroupStores;
 use crate::reader::subscription::{Subscription, view_of};
 use crate::upgrade::from_ca77ce74;
 use crate::view::catching_up::CatchingUp;
-use crate::view::comparison;
+use crate::view::comparison::WantedComparison;
+use crate::view::projection::is_delayed;
 use crate::view::record::{RowSet, StoredRecord, ViewRecord};
-use crate::view::served::{ServedView, ServedViews, WaitingReason};
+use crate::view::served::{CodeVerdict, ServedView, ServedViews, WaitingReason};
 use crate::view::table_upkeep::{self, TableStates, TableUpkeep, ViewUpkeep};
 use stead_common::Shard;
 use stead_common::clock::{self, Instant};
-use stead_journal::StoreError;
+use stead_journal::{NodeLevel, StoreError, VIEW_RECORDS, ViewNotice};
 use stead_registry::{Kind, Live, Registry, Service};
 use stead_tables::TableState;
 
@@ -36,6 +38,8 @@ pub struct Rebuild {
     pub stores: GroupStores,
     pub served: Arc<ServedViews>,
     pub groups: watch::Sender<ViewGroups>,
+    /// For the audit.
+    pub comparisons: watch::Sender<Option<Vec<WantedComparison>>>,
 }
 
 /// What this node remembers of a view.
@@ -52,7 +56,7 @@ struct ViewProgress {
     told_at: Option<Instant>,
     /// When the node saw that a group was retired.
     retired: HashMap<String, Instant>,
-    comparison: Option<(RowSet, AbortOnDropHandle<bool>)>,
+    comparison: Option<WantedComparison>,
     deletion: Option<(String, AbortOnDropHandle<Result<(), StoreError>>)>,
     /// Of each group whose deletion has failed, why and when.
     undeleted: HashMap<String, (String, Instant)>,
@@ -64,7 +68,10 @@ impl Rebuild {
         let (mut has_adopted, mut sweep) = (false, None::<AbortOnDropHandle<()>>);
         let mut revisions = self.registry.watch();
         let mut pause = limits::VIEW_FIRST_LOOK_AFTER;
+        let records = self.stores.journal.view_watchers().view(VIEW_RECORDS);
+        let mut changed_records = records.steps();
         loop {
+            changed_records.mark_unchanged();
             let live = self.registry.live();
             let is_live =
                 |name: &str| live.services.get(name).is_some_and(|it| it.view().is_some());
@@ -81,6 +88,16 @@ impl Rebuild {
                 });
             }
             drop(live);
+            // With a part of the views, the audit would forget its place in the others.
+            if !has_failed || self.comparisons.borrow().is_some() {
+                let wanted =
+                    Some(progress.values().filter_map(|view| view.comparison.clone()).collect());
+                self.comparisons
+                    .send_if_modified(|before| std::mem::replace(before, wanted) != *before);
+            }
+            if !progress.is_empty() {
+                self.look_for_older_nodes().await;
+            }
             *self.served.waiting_reasons.lock() =
                 progress.values().flat_map(|view| view.waiting.clone()).collect();
             has_adopted = has_adopted
@@ -103,12 +120,13 @@ impl Rebuild {
                     Err(_) => return,
                 },
                 () = self.served.look_again.notified(), if !has_failed => {}
+                _ = changed_records.changed(), if !has_failed => pause = limits::VIEW_FIRST_LOOK_AFTER,
                 () = tokio::time::sleep(if is_busy { pause } else { limits::VIEW_LOOK_EVERY }) => {}
             }
         }
     }
 
-    /// Returns whether rows are being compared or built, or have to be deleted.
+    /// Returns whether rows are being built, or have to be deleted.
     async fn step(
         &self,
         service: &Arc<Service>,
@@ -158,15 +176,17 @@ impl Rebuild {
             let forgets = live
                 .by_journal(&view.journal)
                 .is_none_or(|it| it.kind == Kind::Value || it.lifetime.keep.is_some());
-            if is_full && (forgets || self.stores.journal.has_trimmed(&view.journal).await?) {
-                record.make_room(module);
+            if is_full {
+                let can_rebuild =
+                    !forgets && !self.stores.journal.has_trimmed(&view.journal).await?;
+                record.make_room(module, can_rebuild);
             }
             record.follow(name, definition, module);
             if self.is_leader() && self.misses_removals(record, view, &states).await? {
                 record.begin_again(name, definition, module);
             }
             progress.waiting.extend(losses::gaps(record));
-            match self.has_same_rows(name, record, progress) {
+            match self.has_same_rows(record) {
                 Some(true) => {
                     tracing::info!(
                         service = name,
@@ -198,14 +218,31 @@ impl Rebuild {
         }
         let record = stored.record;
         log_changes(&before, &record);
+        // The other nodes look rarely while an audit goes on.
+        if before.uncompared().is_some() && record.uncompared().is_none() {
+            self.stores.journal.view_watchers().announce(VIEW_RECORDS, ViewNotice::default());
+        }
+        let lacks_columns = record.newest().is_some_and(|rows| !rows.layout.covers(&view.layout));
+        progress.comparison = record.uncompared().and_then(|rows| {
+            Some(WantedComparison {
+                service: name.into(),
+                rows: rows.clone(),
+                module: rows.digests().next_back()?,
+                is_urgent: lacks_columns || record.building.is_some(),
+            })
+        });
         self.delete(&record, progress);
         let served = record.served.as_ref().filter(|rows| is_ready(rows, &states));
         let author = match served.filter(|rows| !rows.definition.can_be_read_as(definition)) {
             Some(rows) => self.author(service, rows).await,
             None => None,
         };
-        self.served
-            .serve(name, served.and_then(|rows| ServedView::of(rows, service, author.as_deref())));
+        self.served.serve(
+            name,
+            served.and_then(|rows| {
+                ServedView::of(rows, service, author.as_deref(), has_live_methods(live, service))
+            }),
+        );
         self.run_groups(service, live, &record, &states).await;
         let upkeep = ViewUpkeep {
             stores: &self.stores,
@@ -217,9 +254,7 @@ impl Rebuild {
         let in_use = || record.served.iter().chain(&record.building);
         progress.tables.retain(|id, _| in_use().any(|rows| rows.table_id == *id));
         // No deploy announces the copy of a table of an earlier release, and every node must follow it at once.
-        let mut is_busy = record
-            .newest()
-            .is_some_and(|rows| rows.modules.len() > 1 || !rows.layout.covers(&view.layout));
+        let mut is_busy = lacks_columns;
         for rows in in_use() {
             let (table, state) =
                 (progress.tables.entry(rows.table_id).or_default(), states.get(&rows.table_id));
@@ -239,27 +274,27 @@ impl Rebuild {
         self.stores.journal.owned_shards().is_leader()
     }
 
-    /// Whether the newest module agrees with the others that wrote the rows, once that is known.
-    fn has_same_rows(
-        &self,
-        service: &str,
-        record: &ViewRecord,
-        progress: &mut ViewProgress,
-    ) -> Option<bool> {
-        let running = progress.comparison.take();
-        let rows = record.newest().filter(|rows| rows.modules.len() > 1)?;
-        let task = match running.filter(|(compared, _)| compared == rows) {
-            Some((_, task)) if task.is_finished() => return task.now_or_never()?.ok(),
-            Some((_, task)) => task,
-            None if self.is_leader() => {
-                let (registry, journal) = (self.registry.clone(), self.stores.journal.clone());
-                let agrees = comparison::agrees(registry, journal, service.into(), rows.clone());
-                AbortOnDropHandle::new(stead_common::spawn(agrees))
+    async fn look_for_older_nodes(&self) {
+        let are_gone = &self.served.all_nodes_ask_owners;
+        if !are_gone.load(Ordering::Relaxed) {
+            let older = self.stores.journal.require_level(NodeLevel::UNSTORED_POSITIONS).await;
+            are_gone.store(older.is_ok_and(|nodes| nodes.is_empty()), Ordering::Relaxed);
+        }
+    }
+
+    /// Whether the newest module agrees with the others that wrote the rows, once that is known. Its finder repeats a
+    /// verdict until the record has it.
+    fn has_same_rows(&self, record: &ViewRecord) -> Option<bool> {
+        let mut verdicts = self.served.verdicts.lock();
+        let verdict = verdicts.remove(&record.newest()?.table_id);
+        record.all().for_each(|rows| _ = verdicts.remove(&rows.table_id));
+        let rows = record.uncompared()?;
+        match verdict? {
+            CodeVerdict::Agrees(id) => (id == rows.comparison_id()).then_some(true),
+            CodeVerdict::Differs(module) => {
+                (rows.digests().next_back() == Some(module)).then_some(false)
             }
-            None => return None,
-        };
-        progress.comparison = Some((rows.clone(), task));
-        None
+        }
     }
 
     /// Whether every entity is in the rows that are being built.
@@ -311,15 +346,16 @@ impl Rebuild {
             .collect();
         let behind = laggards
             .iter()
-            .find(|it| !is_recovered(it) && blocked.get(&it.address) != Some(&it.next));
-        let reason = if let Some(laggard) = behind {
+            .filter(|it| !is_recovered(it) && blocked.get(&it.address) != Some(&it.next))
+            .min_by_key(|laggard| is_delayed(laggard));
+        let reason = if let Some(laggard) = behind.filter(|laggard| !is_delayed(laggard)) {
             let (id, seq) = (&laggard.address.id, laggard.next);
             format!("it has not got past event {seq} of {id}; deploy a fix, or skip the event")
         } else if let Some(unread) = unread {
             unread
         } else if is_compared {
             "its new code is being compared with the code that began the rows".to_owned()
-        } else if laggards.len() >= limits::LAGGARDS_MAX {
+        } else if behind.is_some() || laggards.len() >= limits::LAGGARDS_MAX {
             // Recovered laggards come first, so a full page of them proves nothing.
             "entities that lagged behind are catching up".to_owned()
         } else {
@@ -436,6 +472,15 @@ impl Rebuild {
         }
         loaded.ok()
     }
+}
+
+/// Whether a view in the module of this one has a live method.
+fn has_live_methods(live: &Live, view: &Service) -> bool {
+    let is_beside =
+        |other: &&Arc<Service>| other.view().is_some() && other.module.digest == view.module.digest;
+    let mut methods =
+        live.services.values().filter(is_beside).flat_map(|other| other.methods.values());
+    methods.any(|method| method.descriptor.is_server_streaming())
 }
 
 fn is_ready(rows: &RowSet, states: &TableStates) -> bool {

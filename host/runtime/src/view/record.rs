@@ -81,6 +81,9 @@ pub struct RowSet {
     /// An operator has skipped an event, which later code may accept.
     #[prost(bool, tag = "8")]
     pub has_skips: bool,
+    /// `modules` lacks some, which may have consumed events on which the first one fails.
+    #[prost(bool, tag = "9")]
+    pub lacks_modules: bool,
 }
 
 /// The name that rows get if it is free.
@@ -114,6 +117,20 @@ impl RowSet {
         self.modules.iter().filter_map(|module| Some(Digest(module[..].try_into().ok()?)))
     }
 
+    /// Stands for the table with its modules, in the audit's record.
+    pub fn comparison_id(&self) -> u64 {
+        xxhash_rust::xxh3::xxh3_64_with_seed(&self.modules.concat(), self.table_id)
+    }
+
+    /// Leaves out the oldest modules after the first until there is room for this one. Returns whether it had to.
+    fn make_room(&mut self, module: Digest) -> bool {
+        let before = self.modules.len();
+        while self.is_full(module) && self.modules.len() > 1 {
+            self.modules.remove(1);
+        }
+        self.modules.len() < before
+    }
+
     pub fn is_only_of(&self, module: Digest) -> bool {
         self.digests().eq([module])
     }
@@ -143,17 +160,23 @@ impl ViewRecord {
         self.building.as_ref().or(self.served.as_ref())
     }
 
+    /// The same, while it is not known whether that module agrees with the others that have written them.
+    pub fn uncompared(&self) -> Option<&RowSet> {
+        self.newest().filter(|rows| rows.modules.len() > 1)
+    }
+
     pub fn all(&self) -> impl Iterator<Item = &RowSet> {
         self.served.iter().chain(&self.building).chain(&self.retired)
     }
 
-    /// Keeps the number of modules from forcing a rebuild, for rows that the journal cannot give again. The comparison then
-    /// leaves out the oldest module after the first, which could change served rows only as the first one allowed.
-    pub fn make_room(&mut self, module: Digest) {
-        for rows in self.served.iter_mut().chain(&mut self.building) {
-            while rows.is_full(module) && rows.modules.len() > 1 {
-                rows.modules.remove(1);
-            }
+    /// Keeps the number of modules from forcing a rebuild. Those that go could change served rows only as the first one
+    /// allowed. Rows that are being built lack that check, so they begin again, if the journal can give them again.
+    pub fn make_room(&mut self, module: Digest, can_rebuild: bool) {
+        if let Some(rows) = &mut self.served {
+            rows.lacks_modules |= rows.make_room(module) && can_rebuild;
+        }
+        if !can_rebuild && let Some(rows) = &mut self.building {
+            rows.make_room(module);
         }
     }
 
@@ -265,6 +288,7 @@ impl ViewRecord {
     pub fn confirm(&mut self) {
         if let Some(rows) = self.building.as_mut().or(self.served.as_mut()) {
             rows.modules = rows.modules.pop().into_iter().collect();
+            rows.lacks_modules = false;
         }
     }
 
@@ -388,10 +412,10 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_cannot_be_rebuilt_outlast_any_number_of_deploys_during_a_comparison() {
+    fn served_rows_outlast_any_number_of_deploys_during_a_comparison() {
         let mut record = serving();
         for number in 2..=9 {
-            record.make_room(module(number));
+            record.make_room(module(number), true);
             deploy(&mut record, 1, number);
         }
         assert_eq!(groups(&record), (Some("view:V@1"), None));

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -9,8 +10,8 @@ use tokio::sync::{Notify, watch};
 use crate::limits;
 use crate::view::record::RowSet;
 use crate::view::row_types;
-use stead_common::{Digest, Status};
-use stead_query::SelectQuery;
+use stead_common::{Address, Digest, Status};
+use stead_query::PageRead;
 use stead_registry::Service;
 use stead_registry::view_definition::ViewDefinition;
 use stead_tables::ViewTable;
@@ -23,6 +24,19 @@ pub struct ServedViews {
     pub waiting_reasons: Mutex<HashMap<String, WaitingReason>>,
     /// Has the node look at the records and tables of views before their time.
     pub look_again: Notify,
+    /// By table, until the next look.
+    pub verdicts: Mutex<HashMap<u64, CodeVerdict>>,
+    /// No node of 0.3.0 is left.
+    pub all_nodes_ask_owners: AtomicBool,
+}
+
+/// Whether new code gives a table the rows that it has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum CodeVerdict {
+    /// By the comparison with this id.
+    Agrees(u64),
+    /// The module gives some entity another row.
+    Differs(Digest),
 }
 
 /// Why a group is held up, as a sentence.
@@ -50,16 +64,28 @@ pub struct ServedView {
     complete_for: Option<Digest>,
     /// A module whose types differ from those of the rows, but keep their values.
     widened_by: Option<Digest>,
+    /// Some view of its module has one, which may join these rows.
+    has_live_methods: bool,
 }
 
 impl ServedView {
     /// `author` is the view in the module that began the rows.
-    pub fn of(rows: &RowSet, live: &Service, author: Option<&Service>) -> Option<Self> {
+    pub fn of(
+        rows: &RowSet,
+        live: &Service,
+        author: Option<&Service>,
+        has_live_methods: bool,
+    ) -> Option<Self> {
         let (view, old) = (live.view()?, author.and_then(|it| it.view()));
         let is_wider = old.is_some_and(|old| row_types::can_be_read_as(&old.row, &view.row));
         let widened_by = is_wider.then_some(live.module.digest);
-        let mut served =
-            Self { rows: rows.clone(), table: rows.table()?, complete_for: None, widened_by };
+        let mut served = Self {
+            rows: rows.clone(),
+            table: rows.table()?,
+            complete_for: None,
+            widened_by,
+            has_live_methods,
+        };
         if served.means_the_same(live.module.digest, &view.definition)
             && rows.layout.has_columns_of(&view.layout)
         {
@@ -95,6 +121,26 @@ impl ServedViews {
         self.all.borrow().values().any(|view| view.rows.group == group)
     }
 
+    /// Whether live queries may follow the table.
+    pub fn has_live_methods(&self, table: &ViewTable) -> bool {
+        self.all.borrow().values().any(|view| view.table.id == table.id && view.has_live_methods)
+    }
+
+    pub fn note_difference(&self, table_id: u64, new: &Service, address: &Address) {
+        tracing::info!(service = new.name.as_str(), %address, "new code gives a view another row");
+        self.note_verdict(table_id, CodeVerdict::Differs(new.module.digest));
+    }
+
+    /// An agreement replaces no difference.
+    pub fn note_verdict(&self, table_id: u64, verdict: CodeVerdict) {
+        let mut verdicts = self.verdicts.lock();
+        let known = verdicts.entry(table_id).or_insert(verdict);
+        if matches!(verdict, CodeVerdict::Differs(_)) {
+            *known = verdict;
+        }
+        self.look_again.notify_one();
+    }
+
     /// Returns once one of these tables is no longer served.
     pub async fn replaced(&self, tables: &[Arc<ViewTable>]) {
         let mut all = self.all.subscribe();
@@ -104,15 +150,11 @@ impl ServedViews {
         _ = replaced.await.is_ok();
     }
 
-    pub fn watch(&self) -> watch::Receiver<HashMap<String, ServedView>> {
-        self.all.subscribe()
-    }
-
-    /// The table of each view. Waits for those that a deploy has just begun, and for the columns that the query reads.
+    /// The table of each view. Waits for those that a deploy has just begun, and for the columns that the request reads.
     pub async fn tables(
         &self,
         views: &[WantedView<'_>],
-        query: Option<&SelectQuery>,
+        read: Option<&PageRead>,
     ) -> Result<Vec<Arc<ViewTable>>, Status> {
         let mut tables = Vec::new();
         let mut all = self.all.subscribe();
@@ -121,7 +163,7 @@ impl ServedViews {
                 let served = all.get(name)?;
                 let is_fit = served.complete_for == Some(module)
                     || served.means_the_same(module, definition)
-                        && query.is_none_or(|query| query.can_read(name, &served.table.layout));
+                        && read.is_none_or(|read| read.can_read(name, &served.table.layout));
                 is_fit.then(|| served.table.clone())
             };
             tables = views.iter().map_while(table).collect();

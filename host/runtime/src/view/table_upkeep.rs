@@ -13,6 +13,7 @@ use futures_util::FutureExt;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::limits;
+use crate::reader::resumption::has_read_this_journal;
 use crate::reader::stores::GroupStores;
 use crate::upgrade::from_ca77ce74;
 use crate::view::record::{self, RowSet, ViewRecord};
@@ -204,6 +205,22 @@ async fn complete(
         })?;
     }
     indexed
+}
+
+/// Marks the tables as lost that have events which the journal lacks.
+pub async fn mark_tables_ahead(stores: &GroupStores) -> Result<(), StoreError> {
+    let GroupStores { journal, database } = stores;
+    if record::all(journal).await?.is_empty() {
+        return Ok(());
+    }
+    for entry in database.tables().await? {
+        let positions = database.positions(&entry.table).await?;
+        if !has_read_this_journal(journal, &positions).await? {
+            database.mark_lost(entry.table.id).await?;
+            tracing::warn!(group = entry.table.group, "a view is ahead of the restored journal");
+        }
+    }
+    Ok(())
 }
 
 /// Drops the tables that no record has, as after a restore, and the rows of earlier releases that have been copied.

@@ -61,13 +61,13 @@ pub(super) fn arguments(
     Ok(arguments)
 }
 
-/// An array for each column of the rows.
-pub(super) fn arrays(
+/// Adds an array for each column of the rows.
+pub(super) fn add_arrays(
+    arguments: &mut PgArguments,
     dialect: SqlDialect,
     kinds: &[SqlType],
     rows: Vec<Vec<SqlValue>>,
-) -> Result<PgArguments, BoxDynError> {
-    let mut arguments = PgArguments::default();
+) -> Result<(), BoxDynError> {
     for (at, kind) in kinds.iter().enumerate() {
         macro_rules! array {
             ($($pattern:pat => $value:expr),+) => {{
@@ -90,7 +90,7 @@ pub(super) fn arrays(
             _ => array!(SqlValue::Text(it) => it.as_bytes(), SqlValue::Bytes(it) => &it[..]),
         }?;
     }
-    Ok(arguments)
+    Ok(())
 }
 
 /// None if a number is out of range.

@@ -202,3 +202,44 @@ async fn one_of_racing_steps_is_stored_under_either_key_of_the_positions() {
         assert_eq!(test.sql("SELECT format FROM stead_owner").await, format);
     }
 }
+
+#[tokio::test]
+async fn a_step_of_two_feeds_stores_nothing_if_one_has_moved() {
+    for test in TestDatabase::both() {
+        let views = TestViews::create(&test.database, AUCTIONS).await;
+        let table = &views.tables[0];
+        let read = test.database.positions(table).await.unwrap();
+        views.put(0, &[]).await;
+        let before = test.database.positions(table).await.unwrap();
+        let step = |position| TableStep { position, laggards: Vec::new(), caught_up: Vec::new() };
+        let steps: Vec<_> = read.into_iter().map(step).collect();
+        let writes = views.writes(0, &[("a", json!({"title": "x"}))]).await;
+        let stored = test.database.store(table, &steps, &[&writes[0]]).await;
+        assert!(matches!(stored, Err(TableError::Moved)), "{stored:?}");
+        assert_eq!(test.database.positions(table).await.unwrap(), before);
+        assert_eq!(views.rows("SELECT count(*) FROM auctions").await, "[0]");
+    }
+}
+
+#[tokio::test]
+async fn a_step_can_delete_rows_and_words_and_insert_the_same_again() {
+    for test in TestDatabase::both() {
+        let views = TestViews::create(&test.database, AUCTIONS).await;
+        let table = &views.tables[0];
+        let kind = &views.views[0].row;
+        let row = json!({"title": "red lamp", "tags": ["x"], "bids": [{"note": "first"}]});
+        views.put(0, &[("a", row.clone())]).await;
+        let (stored, _) = test.database.rows(ReadKind::Own, table, &["a"]).await.unwrap();
+        let new = NewViewRow::of(&table.layout, kind, encoded(kind, &row).into(), &mut Vec::new());
+        let reset =
+            RowWrite::new("a".into(), (&table.layout, kind), stored.get("a"), (Some(new), true));
+        views.store(0, views.next_step(0).await, &[reset.unwrap()]).await.unwrap();
+        for rows in [
+            "auctions WHERE matches(title, 'lamp')",
+            "auctions_bids WHERE matches(note, 'first')",
+            "auctions_tags",
+        ] {
+            assert_eq!(views.rows(&format!("SELECT count(*) FROM {rows}")).await, "[1]", "{rows}");
+        }
+    }
+}

@@ -119,7 +119,7 @@ async fn a_rebuild_and_a_rollback_under_load_count_each_event_once() {
             load.goes_on().await;
             host.stead(&["rollback"]).await.ok();
             serves_version(&host, 1).await;
-            // Bids wait while the old and the new code are compared, and so must the queries.
+            // The first new bid shows that the code differs.
             load.deploy(&host, "recoded").await;
             serves_version(&host, 3).await;
         };

@@ -7,7 +7,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
 use bytes::{Buf, BytesMut};
 use sqlx::postgres::PgConnectOptions;
@@ -34,10 +34,28 @@ const NOT_REPLICATED: &[u8] = b"SFATAL\0VFATAL\0C08007\0\
 pub struct PgWire {
     /// The process that the server named at the login. A pooler makes one up.
     pub announced_pid: i32,
+    reports: Arc<ServerReports>,
     carrier: JoinHandle<()>,
 }
 
+/// What the server has said without being asked.
+#[derive(Default)]
+struct ServerReports {
+    pid: AtomicI32,
+    tells_read_only: AtomicBool,
+    is_read_only: AtomicBool,
+}
+
 impl PgWire {
+    /// Whether the server says with a response that it has been made read-only, as PostgreSQL does from version 14 on.
+    pub fn tells_read_only(&self) -> bool {
+        self.reports.tells_read_only.load(Ordering::Acquire)
+    }
+
+    pub fn is_read_only(&self) -> bool {
+        self.reports.is_read_only.load(Ordering::Acquire)
+    }
+
     /// False once either side has closed the connection.
     pub fn is_open(&self) -> bool {
         !self.carrier.is_finished()
@@ -56,13 +74,16 @@ pub async fn log_in(
     let listener =
         UnixListener::bind(directory.path().join(format!(".s.PGSQL.{}", login.get_port())))?;
     let login = login.socket(directory.path());
-    let pid = Arc::new(AtomicI32::new(0));
+    let reports = Arc::<ServerReports>::default();
     let start_carrier = async {
         let local = accept_own(listener).await?;
-        Ok(stead_common::spawn(carry(local, server, pid.clone())))
+        Ok(stead_common::spawn(carry(local, server, reports.clone())))
     };
     let (connection, carrier) = tokio::try_join!(login.connect(), start_carrier)?;
-    Ok((connection, PgWire { announced_pid: pid.load(Ordering::Acquire), carrier }))
+    Ok((
+        connection,
+        PgWire { announced_pid: reports.pid.load(Ordering::Acquire), reports, carrier },
+    ))
 }
 
 async fn accept_own(listener: UnixListener) -> io::Result<UnixStream> {
@@ -74,12 +95,12 @@ async fn accept_own(listener: UnixListener) -> io::Result<UnixStream> {
     }
 }
 
-async fn carry(mut local: UnixStream, server: Box<dyn PgTransport>, pid: Arc<AtomicI32>) {
+async fn carry(mut local: UnixStream, server: Box<dyn PgTransport>, reports: Arc<ServerReports>) {
     let (from_local, to_local) = local.split();
     let (from_server, mut to_server) = tokio::io::split(server);
     let ended = tokio::select! {
         biased;
-        ended = carry_responses(from_server, to_local, &pid) => ended,
+        ended = carry_responses(from_server, to_local, &reports) => ended,
         ended = carry_requests(from_local, &mut to_server) => ended,
     };
     if let Err(error) = ended {
@@ -109,7 +130,7 @@ async fn carry_requests(
 async fn carry_responses(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
-    pid: &AtomicI32,
+    reports: &ServerReports,
 ) -> io::Result<()> {
     let mut buffer = BytesMut::with_capacity(STORE_WIRE_BUFFER_BYTES);
     // Where in the buffer, or beyond it, the next message begins.
@@ -118,10 +139,15 @@ async fn carry_responses(
         while let Some(mut header) = buffer.get(next..next + HEADER_BYTES) {
             let (kind, length) = (header.get_u8(), header.get_u32() as usize);
             let end = next + 1 + length.max(HEADER_BYTES - 1);
-            if matches!(kind, b'K' | b'N') && length <= STORE_NOTICE_BYTES_MAX {
+            if matches!(kind, b'K' | b'N' | b'S') && length <= STORE_NOTICE_BYTES_MAX {
                 let Some(mut body) = buffer.get(next + HEADER_BYTES..end) else { break };
                 if kind == b'K' {
-                    pid.store(body.try_get_i32().unwrap_or_default(), Ordering::Release);
+                    reports.pid.store(body.try_get_i32().unwrap_or_default(), Ordering::Release);
+                } else if kind == b'S' {
+                    if let Some(value) = body.strip_prefix(b"default_transaction_read_only\0") {
+                        reports.tells_read_only.store(true, Ordering::Release);
+                        reports.is_read_only.store(value != b"off\0", Ordering::Release);
+                    }
                 } else if is_wait_cancelled(body) {
                     let length = (NOT_REPLICATED.len() as u32 + 4).to_be_bytes();
                     let last = [&buffer[..next], b"E", &length, NOT_REPLICATED].concat();
@@ -160,6 +186,7 @@ mod tests {
         let before = [
             message(b'K', &[0, 0, 1, 2, 9, 9, 9, 9]),
             message(b'N', b"VWARNING\0RGetNewTransactionId\0\0"),
+            message(b'S', b"default_transaction_read_only\0on\0"),
             // A row may have any bytes.
             message(b'D', &warning.repeat(1_000)),
             message(b'C', b"SELECT 1\0"),
@@ -168,11 +195,13 @@ mod tests {
         let sent = [before.clone(), warning, message(b'Z', b"I")].concat();
         for at_once in [1, 2, 7, 100, 1 << 20] {
             let (mut server, from) = tokio::io::duplex(at_once);
-            let (mut received, pid) = (Vec::new(), AtomicI32::new(0));
-            let carried = carry_responses(from, &mut received, &pid);
+            let mut received = Vec::new();
+            let reports = ServerReports::default();
+            let carried = carry_responses(from, &mut received, &reports);
             tokio::join!(server.write_all(&sent), carried).1.unwrap();
             assert!(received == [before.clone(), message(b'E', NOT_REPLICATED)].concat());
-            assert_eq!(pid.into_inner(), 258);
+            assert_eq!(reports.pid.into_inner(), 258);
+            assert!(reports.is_read_only.into_inner());
         }
     }
 }

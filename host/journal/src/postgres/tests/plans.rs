@@ -5,8 +5,8 @@ use super::*;
 use crate::postgres::batch::PgBatch;
 use crate::postgres::reconcile::find;
 use crate::store::{
-    AtomicStore, EntityFilter, Receipt, RetentionStore, RowChange, ShardChange, UsageStore,
-    ViewStore, WorkflowFilter, WorkflowState, WorkflowStore,
+    AtomicStore, EntityFilter, FeedRead, Receipt, RetentionStore, RowChange, ShardChange,
+    UsageStore, ViewStore, WorkflowFilter, WorkflowState, WorkflowStore,
 };
 use stead_common::testing::PATIENCE;
 
@@ -107,6 +107,11 @@ async fn use_store(opened: &Opened, round: u64) {
     store.entities(&filter).await.unwrap();
     store.count_entities(&address.journal, 2).await.unwrap();
     store.feed(Shard(0), 1, 2, 1_000).await.unwrap();
+    let reads = [FeedRead { shard: Shard(0), from_offset: 1, limit: 2 }];
+    for journal in ["carts", "rare"] {
+        store.journal_pages(&journal.into(), &reads, 1_000).await.unwrap();
+    }
+    store.first_events(std::slice::from_ref(&address), 10, 1_000).await.unwrap();
     store.writers(Shard(0), 1, 100, 2).await.unwrap();
     store.ends_of(&[Shard(0)]).await.unwrap();
     store.group_positions("g").await.unwrap();

@@ -1,29 +1,21 @@
-//! Consumes events: by calls of an action, as messages of a topic, or as changes of a view's rows.
+//! Passes the events of an entity on: by calls of an action, or as messages of a topic.
 
 use std::sync::Arc;
 
-use futures_util::future::try_join_all;
-use futures_util::{StreamExt, TryStreamExt};
 use stead_proto::time::timestamp;
 
 use crate::limits;
-use crate::limits::VIEW_LIVES_READ_AT_ONCE;
 use crate::reader::entity_events::EntityEvents;
-use crate::reader::gaps;
-use crate::reader::notes::GroupNotes;
+use crate::reader::sink::{ConsumeResult, consumer_span};
 use crate::reader::step_error::StepError;
-use crate::reader::stores::GroupStores;
 use crate::reader::subscription::{EventTarget, Subscription};
 use crate::request::{Caller, Request};
 use crate::topic::{PublishedEvent, TopicPublisher};
-use crate::view::projection::{ConsumeResult, Projection, STEP_IS_FULL};
 use stead_common::broker::BrokerError;
-use stead_common::trace::{self, Span, SpanKind};
 use stead_common::{Address, CallChain, Message, Repeater, Seq, Status, clock};
 use stead_journal::{Journal, StoreError, StoredEvent};
 use stead_registry::kind::ending;
 use stead_registry::{Method, Service};
-use stead_tables::ReadKind;
 
 /// Where events leave a group that is no view. Cheap to clone.
 #[derive(Clone)]
@@ -32,132 +24,8 @@ pub struct EventOutlets {
     pub publisher: TopicPublisher,
 }
 
-/// Consumes the events of several entities, those of one entity in order. `is_careful` has each row of a view tried
-/// alone, so that one which the database refuses holds up no other.
-pub async fn consume(
-    subscription: &Subscription,
-    outlets: &EventOutlets,
-    stores: &GroupStores,
-    notes: &GroupNotes,
-    mut entities: Vec<EntityEvents>,
-    is_careful: bool,
-) -> Result<Vec<ConsumeResult>, StepError> {
-    let Subscription { service, target, .. } = subscription;
-    match (target, service.view()) {
-        (EventTarget::Action(_) | EventTarget::Topic(_), _) => {
-            let read_at = clock::now();
-            let calls = futures_util::stream::iter(entities)
-                .map(|entity| pass_on(subscription, outlets, &stores.journal, entity, read_at));
-            calls.buffer_unordered(limits::CONSUMED_AT_ONCE_MAX).try_collect().await
-        }
-        (EventTarget::View { author, table, gets_deletions }, Some(view)) => {
-            // The entity's own module may be undeployed.
-            let gets_deletions = *gets_deletions || notes.keeps_rows();
-            entities.iter_mut().for_each(|it| it.keep_present_life(gets_deletions));
-            if notes.keeps_rows() || gets_deletions && notes.is_inherited() {
-                Box::pin(find_new_lives(&stores.journal, &mut entities)).await?;
-            }
-            let projection = Projection {
-                service,
-                view,
-                author: author.as_deref(),
-                table,
-                journal: &stores.journal,
-            };
-            let results = project(&projection, stores, notes, entities, is_careful).await?;
-            if results.iter().any(|it| it.keeps_row) {
-                notes.note_kept_row().await?;
-            }
-            Ok(results)
-        }
-        (EventTarget::View { .. }, None) => {
-            Err(StepError::Away(format!("{} is no view", service.name)))
-        }
-    }
-}
-
-/// A row that has outlived its entity does not show that. The journal does: it keeps the event before an unread one.
-async fn find_new_lives(
-    journal: &Journal,
-    entities: &mut [EntityEvents],
-) -> Result<(), StoreError> {
-    if entities.iter().all(|it| it.begins_life) {
-        return Ok(());
-    }
-    let addresses: Vec<Address> = entities.iter().map(|it| it.address.clone()).collect();
-    let all_remains = journal.remains(&addresses).await?;
-    let mut reads = Vec::new();
-    for (entity, remains) in entities.iter_mut().zip(all_remains) {
-        // A tombstone has a task at least until it is the oldest event.
-        if remains.numbered_tasks > 0
-            || remains.first > Seq(1) && remains.first.plus(1) == entity.next
-        {
-            reads.push(find_new_life(journal, entity));
-        }
-        if reads.len() == VIEW_LIVES_READ_AT_ONCE {
-            try_join_all(std::mem::take(&mut reads)).await?;
-        }
-    }
-    try_join_all(reads).await.map(drop)
-}
-
-async fn find_new_life(journal: &Journal, entity: &mut EntityEvents) -> Result<(), StoreError> {
-    if let Some(first) = entity.events.first().map(|it| it.seq).filter(|_| !entity.begins_life) {
-        let before = gaps::event_before(journal, &entity.address, first).await?;
-        if before.is_some_and(|event| ending::reason(&event).is_some()) {
-            entity.begin_life_at(first);
-        }
-    }
-    Ok(())
-}
-
-/// One entity after the other: `update` only computes, and the node's other processors are for commands.
-async fn project(
-    projection: &Projection<'_>,
-    stores: &GroupStores,
-    notes: &GroupNotes,
-    entities: Vec<EntityEvents>,
-    is_careful: bool,
-) -> Result<Vec<ConsumeResult>, StepError> {
-    let table = projection.table;
-    let ids: Vec<&str> = entities.iter().map(|it| it.address.id.as_str()).collect();
-    let began = clock::now();
-    let (stored, looked) = stores.database.rows(ReadKind::Own, table, &ids).await?;
-    notes.pace.note_read(stored.len(), clock::now() - began);
-    let (mut results, mut bytes) = (Vec::with_capacity(entities.len()), 0);
-    for (at, entity) in entities.into_iter().enumerate() {
-        let unconsumed = ConsumeResult::before(&entity, None);
-        if at >= looked || bytes > limits::VIEW_STEP_ROW_BYTES_MAX {
-            results.push(ConsumeResult { fault: Some(STEP_IS_FULL.into()), ..unconsumed });
-            continue;
-        }
-        let seqs = entity.events.first().zip(entity.events.last());
-        let mut span = seqs.map_or_else(Span::default, |(first, last)| {
-            consumer_span(&table.group, &entity.address, first.seq, last.seq)
-        });
-        let row = stored.get(entity.address.id.as_str());
-        let mut result = projection.fold(entity, row).await;
-        if let Some(row) = result.row.as_ref().filter(|_| is_careful)
-            && let Some(refusal) = stores.database.refusal(table, row).await?
-        {
-            result = ConsumeResult {
-                fault: Some(refusal.to_string()),
-                keeps_row: result.keeps_row,
-                ..unconsumed
-            };
-        }
-        if let Some(fault) = &result.fault {
-            span.fail("update", fault);
-        }
-        bytes += result.bytes;
-        results.push(result);
-        tokio::task::coop::consume_budget().await;
-    }
-    Ok(results)
-}
-
 /// A broker that is away fails the whole step. Otherwise every entity would lag behind, each with its own backoff.
-async fn pass_on(
+pub async fn pass_on(
     subscription: &Subscription,
     outlets: &EventOutlets,
     journal: &Journal,
@@ -276,34 +144,6 @@ async fn pass_event(
         .map_err(PassError::Broker)
 }
 
-/// Begins the trace of some events that are consumed, with links to the turns that stored them.
-fn consumer_span(group: &str, address: &Address, first: Seq, last: Seq) -> Span {
-    let Some(tracer) = trace::tracer() else { return Span::default() };
-    let mut links = Vec::new();
-    for seq in first.0..=last.0 {
-        if let Some(link) = tracer.events.of(address, Seq(seq))
-            && links.last() != Some(&link)
-            && links.len() < limits::SPAN_LINKS_MAX
-        {
-            links.push(link);
-        }
-    }
-    let trace = tracer.begin(links);
-    let mut span = trace.span(SpanKind::Consumer, format_args!("process {}", address.journal));
-    if span.is_recorded() {
-        span.text("messaging.system", "stead");
-        span.text("messaging.operation.type", "process");
-        span.text("messaging.operation.name", "process");
-        span.text("messaging.destination.name", address.journal.as_str());
-        span.text("messaging.consumer.group.name", group);
-        match first == last {
-            true => span.text("messaging.message.id", &format!("{address}/{first}")),
-            false => span.number("messaging.batch.message_count", last.0 + 1 - first.0),
-        }
-    }
-    span
-}
-
 fn request(
     service: &Arc<Service>,
     method: &Arc<Method>,
@@ -330,12 +170,7 @@ fn request(
 }
 
 /// The attributes of CloudEvents 1.0, as metadata.
-pub fn cloud_event(
-    address: &Address,
-    seq: Seq,
-    at_ms: u64,
-    event: &Message,
-) -> Vec<(String, String)> {
+fn cloud_event(address: &Address, seq: Seq, at_ms: u64, event: &Message) -> Vec<(String, String)> {
     let entry = |name: &str, value: String| (name.to_owned(), value);
     vec![
         entry("ce-specversion", "1.0".into()),
