@@ -23,6 +23,15 @@ pub enum TlsError {
     Client(rustls::Error),
 }
 
+/// The cryptography of all the host's TLS.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but the brokers' clients and tokens use it too"
+)]
+pub fn provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// The certificates in a file: at least one. An error is half a sentence, without the name of the file.
 pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     certificates_in(&bytes_of(file)?)

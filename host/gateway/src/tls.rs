@@ -33,7 +33,7 @@ pub async fn refuse_plain_http(stream: &mut TcpStream) -> io::Result<()> {
 
 pub fn load(files: &TlsFiles) -> Result<Arc<ServerConfig>, TlsError> {
     let (chain, key) = tls::identity(files)?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(stead_common::tls::provider());
     let pair = |error: rustls::Error| TlsError::Pair {
         certificate: files.certificate.clone(),
         key: files.key.clone(),

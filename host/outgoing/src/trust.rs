@@ -7,7 +7,7 @@ use std::sync::Arc;
 use http::Uri;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -60,7 +60,7 @@ impl ClientTls {
         }
         if let Some(files) = identity {
             let (chain, key) = tls::identity(files)?;
-            let pair = CertifiedKey::from_der(chain, key, &ring::default_provider());
+            let pair = CertifiedKey::from_der(chain, key, &stead_common::tls::provider());
             let pair = pair.map_err(|error| TlsError::Pair {
                 certificate: files.certificate.clone(),
                 key: files.key.clone(),
@@ -90,7 +90,7 @@ impl ClientTls {
     }
 
     pub(crate) fn config(&self, protocol: &[u8]) -> Result<ClientConfig, rustls::Error> {
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let builder = ClientConfig::builder_with_provider(Arc::new(stead_common::tls::provider()))
             .with_safe_default_protocol_versions()?
             .dangerous()
             .with_custom_certificate_verifier(self.authorities.clone());
@@ -105,7 +105,7 @@ impl ClientTls {
 
 impl Authorities {
     fn none() -> Self {
-        let algorithms = ring::default_provider().signature_verification_algorithms;
+        let algorithms = stead_common::tls::provider().signature_verification_algorithms;
         Self { roots: RootCertStore::empty(), named: Vec::new(), algorithms }
     }
 

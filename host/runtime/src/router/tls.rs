@@ -83,7 +83,7 @@ impl PeerIdentity {
         key: &Secret,
         key_previous: Option<&Secret>,
     ) -> Result<Self, IdentityError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(stead_common::tls::provider());
         let keys = std::iter::once(key).chain(key_previous);
         let keys: Vec<Pair> =
             keys.map(|key| Pair::derive(key, cluster_id)).collect::<Result<_, _>>()?;
@@ -112,7 +112,7 @@ impl PeerIdentity {
     }
 
     fn from_files(files: &PeerTls) -> Result<Self, IdentityError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(stead_common::tls::provider());
         let chain = certificates(&files.files.certificate)?;
         let file = &files.files.key;
         let key =

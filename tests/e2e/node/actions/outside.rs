@@ -224,7 +224,7 @@ impl Sealed {
         let chain =
             vec![CertificateDer::from_pem_file(certificates.file("node.pem")).expect("PEM")];
         let key = PrivateKeyDer::from_pem_file(certificates.file("node.key")).expect("PEM");
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(stead_common::tls::provider());
         let config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("versions")

@@ -143,7 +143,7 @@ pub fn gzip(bytes: &[u8]) -> Vec<u8> {
 
 pub fn acceptor(certificate: &Path, key: &Path) -> TlsAcceptor {
     let chain = vec![CertificateDer::from_pem_file(certificate).expect("PEM")];
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(stead_common::tls::provider());
     let mut config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("versions")

@@ -156,7 +156,7 @@ impl PgTls {
     /// Reads the files, so that each connection has the present ones. Blocks. An error is half a
     /// sentence.
     pub fn config(&self) -> Result<ClientConfig, String> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(stead_common::tls::provider());
         let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&self.versions)
             .map_err(|error| error.to_string())?
@@ -309,7 +309,7 @@ impl ServerCertVerifier for PgVerifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = stead_common::tls::provider();
         let mut schemes = provider.signature_verification_algorithms.supported_schemes();
         if matches!(self, Self::Nothing) {
             schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
