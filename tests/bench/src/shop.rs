@@ -17,7 +17,7 @@ use tempfile::NamedTempFile;
 use crate::report::thousands;
 use crate::tokens::SignedTokens;
 use crate::{Settings, cluster, distance, process, queries};
-use tenants::{ENTITIES_PER_TENANT, RequestTimes, ShopTenant};
+use tenants::{ENTITIES_PER_TENANT, RequestTimes, SEEDED_AT_ONCE, ShopTenant};
 
 const NODES: u64 = 3;
 /// One of so many entities fits into the memory of the nodes.
@@ -88,7 +88,8 @@ async fn measure(
     let url = direct.replace(&format!(":{}/", server.port()), &format!(":{port}/"));
     let mut figures = vec![("round trip to PostgreSQL, ms".into(), round_trip_ms(&url).await?)];
     let signed = SignedTokens::new(tenants as usize)?;
-    let hot = (tenants * ENTITIES_PER_TENANT / HOT_PART / NODES).to_string();
+    let hot =
+        (tenants * ENTITIES_PER_TENANT / HOT_PART / NODES).max(SEEDED_AT_ONCE as u64).to_string();
     let mut nodes = Vec::new();
     for _ in 0..NODES {
         let options = cluster::options(&url).env("STEAD_HOT_ENTITIES", &hot);

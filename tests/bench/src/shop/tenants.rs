@@ -17,7 +17,7 @@ const CARTS: u64 = 60;
 const LISTED: u64 = 20;
 pub const ENTITIES_PER_TENANT: u64 = CARTS + 2 * LISTED;
 const LIST_PATHS: [&str; 2] = ["/orders", "/products"];
-const SEEDED_AT_ONCE: usize = 64;
+pub const SEEDED_AT_ONCE: usize = 64;
 /// Beyond this, requests are sent late. Their times still count from when they were due.
 const REQUESTS_AT_ONCE_MAX: usize = 2_000;
 
