@@ -35,10 +35,10 @@ struct Recorded {
 impl Recorded {
     fn all(subject: Subject) -> Vec<Self> {
         let folders = recordings().into_iter().map(|it| it.join(subject.guest()));
-        let both = |folder: PathBuf| {
-            StoreKind::BOTH.map(|kind| Self { subject, folder: folder.clone(), kind })
+        let stores = |folder: PathBuf| {
+            subject.stores().iter().map(move |&kind| Self { subject, folder: folder.clone(), kind })
         };
-        let all: Vec<_> = folders.filter(|it| it.exists()).flat_map(both).collect();
+        let all: Vec<_> = folders.filter(|it| it.exists()).flat_map(stores).collect();
         assert!(!all.is_empty(), "no recording has {subject:?}");
         all
     }
@@ -344,6 +344,7 @@ async fn next_note(site: &Site, position: &str) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_recorded_module_in_go_replays_its_events_and_stores_more() {
     for recorded in Recorded::all(Subject::Go) {
         let site = recorded.opens(&[]).await;

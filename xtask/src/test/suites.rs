@@ -245,7 +245,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "update",
         about: "a rolling update from the binary of the newest release; needs git's history",
-        long_tests: &["faults::updates::", "faults::subscriptions::"],
+        long_tests: &["faults::updates::", "faults::subscriptions::", "e2e::releases::"],
         needs: &["release", "kafka", "clients", "readings", "tenants"],
         ..LONG
     },

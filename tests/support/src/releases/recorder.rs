@@ -49,10 +49,14 @@ pub async fn record(build: &Build, recording: &Path) {
     files.push(file_of_names(recording, names));
     for subject in Subject::ALL.into_iter().filter(|it| build.guest(it.guest()).is_some()) {
         let folder = recording.join(subject.guest());
-        let sqlite = play_subject(build, StoreKind::Sqlite, subject).await;
-        let postgres = play_subject(build, StoreKind::Postgres, subject).await;
-        files.extend([&sqlite, &postgres].into_iter().flat_map(|it| it.files(&folder)));
-        files.push(file_of_names(&folder, &sqlite.names & &postgres.names));
+        let mut shown = Vec::new();
+        for kind in subject.stores() {
+            let played = play_subject(build, *kind, subject).await;
+            files.extend(played.files(&folder));
+            shown.push(played.names);
+        }
+        let common = shown.into_iter().reduce(|common, names| &common & &names);
+        files.push(file_of_names(&folder, common.unwrap_or_default()));
     }
     for (file, bytes) in &files {
         check_for_this_machine(file, bytes, build);
@@ -165,7 +169,7 @@ async fn stop(host: Host, kind: StoreKind) {
 async fn recording_options(build: &Build, store: &Store, offset: &str) -> Options {
     store.move_clock(offset).await;
     let mut options = store.options().binary(&build.binary);
-    if store.kind() == StoreKind::Sqlite && script::has_admin_method(build, "EraseEntity") {
+    if script::has_admin_method(build, "EraseEntity") {
         // The store keeps the absolute path of this file. It stays in the data directory, under a neutral name.
         options = options
             .under(&["env", "-C", store.data().to_str().expect("a plain path")])

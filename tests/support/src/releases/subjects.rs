@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::Build;
 use super::questions::{get, post, with_key};
 use super::script::{send, wait_for};
+use super::stores::StoreKind;
 use crate::endings::Of;
 use crate::eventually::becomes;
 use crate::host::Host;
@@ -68,6 +69,11 @@ impl Subject {
             Self::Rooms => "rooms",
             Self::Go => "shopping-cart-go",
         }
+    }
+
+    /// A module in Go has megabytes, so only one store has it.
+    pub fn stores(self) -> &'static [StoreKind] {
+        if self == Self::Go { &[StoreKind::Sqlite] } else { &StoreKind::BOTH }
     }
 
     /// Commands with their arguments, whose JSON has fields that the main script does not bring about.
