@@ -59,11 +59,7 @@ impl Model {
                 Action::Effect(effect) => {
                     ctx.effect(two(effect.id, effect.actions, effect.through_an_action));
                 }
-                #[cfg(not(feature = "every-kind"))]
                 Action::Together(with) => ctx.together(two(with.id, with.actions, false)),
-                // Tests of rolling updates deploy this variant to a release without atomic commands.
-                #[cfg(feature = "every-kind")]
-                Action::Together(_) => reject!(Unimplemented, "use the guest tck-model"),
                 Action::SetTimer(timer) => set(ctx, timer, wake),
                 Action::CancelTimer(timer) => ctx.cancel_timer(timer.name),
                 Action::Delete(_) => ctx.delete(),
