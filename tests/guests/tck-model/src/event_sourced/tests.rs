@@ -106,5 +106,4 @@ fn timers_wake_the_entity_with_what_they_were_told() {
     ]);
 }
 
-#[cfg(not(feature = "every-kind"))]
 mod together;
