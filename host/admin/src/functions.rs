@@ -253,12 +253,13 @@ fn timer(row: &TimerRow) -> api::EntityTimer {
 
 #[expect(deprecated, reason = "older clients read `event_log`")]
 fn consumer(status: GroupStatus) -> api::Consumer {
-    let (journal, service) = status.live.unwrap_or_default();
-    let laggard = |laggard: Laggard| api::ConsumerLaggard {
+    let (journal, service) = status.live.clone().unwrap_or_default();
+    let laggard = |laggard: &Laggard| api::ConsumerLaggard {
+        delayed: !status.is_failing(laggard),
         entity_id: laggard.address.id.to_string(),
         seq: laggard.next.0,
         tries: laggard.tries,
-        error: laggard.error,
+        error: laggard.error.clone(),
         next_try_time: Some(time::timestamp(laggard.due_ms)),
     };
     api::Consumer {
@@ -268,7 +269,7 @@ fn consumer(status: GroupStatus) -> api::Consumer {
         service,
         view: status.is_view,
         behind: status.behind,
-        laggards: status.laggards.into_iter().map(laggard).collect(),
+        laggards: status.laggards.iter().map(laggard).collect(),
         more_laggards: status.more_laggards,
         serving: status.is_serving,
         waiting_reason: status.waiting_reason.unwrap_or_default(),

@@ -50,7 +50,7 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
                 "{group} has dead letters; `stead dead-letters list` shows them"
             )));
         }
-        for laggard in &consumer.laggards {
+        for laggard in failing(consumer) {
             out.warn(&format!(
                 "{group}: event {} of {} failed {} times: {}",
                 laggard.seq,
@@ -61,6 +61,10 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
         }
     }
     Ok(())
+}
+
+fn failing(consumer: &api::Consumer) -> impl Iterator<Item = &api::ConsumerLaggard> {
+    consumer.laggards.iter().filter(|laggard| !laggard.delayed)
 }
 
 fn row(consumer: &api::Consumer) -> [String; 6] {
@@ -90,7 +94,7 @@ fn row(consumer: &api::Consumer) -> [String; 6] {
         consumer.service.clone(),
         state,
         consumer.behind.to_string(),
-        format!("{}{more}", consumer.laggards.len() + consumer.dead_letters as usize),
+        format!("{}{more}", failing(consumer).count() + consumer.dead_letters as usize),
     ]
 }
 
@@ -99,6 +103,7 @@ fn consumer(consumer: &api::Consumer) -> Value {
         json!({
             "entity_id": laggard.entity_id,
             "seq": laggard.seq,
+            "delayed": laggard.delayed,
             "tries": laggard.tries,
             "error": laggard.error,
             "next_try_time": render::time(laggard.next_try_time.as_ref()),

@@ -33,7 +33,8 @@ export function Consumers() {
       </td>
     </tr>
     ${consumer.waitingReason && html`<tr class="under"><td colspan="5" class="is-fault">${consumer.waitingReason}</td></tr>`}
-    ${consumer.laggards.map((laggard) => html`<tr class="under">
+    ${consumer.audit && html`<tr class="under"><td colspan="5" class="quiet">The audit has compared the new code with the old for ${number(consumer.audit.checked)} entities.</td></tr>`}
+    ${consumer.laggards.filter((laggard) => !laggard.delayed).map((laggard) => html`<tr class="under">
       <td colspan="4"><p>Event ${laggard.seq} of <${EntityLink} journal=${consumer.journal} id=${laggard.entityId} /> fails, ${laggard.tries} times so far. Next try <${Time} at=${laggard.nextTryTime} />.</p>
         <p class="is-fault">${laggard.error}</p></td>
       <td class="actions"><button onClick=${skip(consumer.group, laggard)}>Skip</button></td>

@@ -386,6 +386,10 @@ impl EntityStore for MemoryStore {
         Ok(page)
     }
 
+    async fn last_entity(&self, journal: &JournalName) -> Result<Option<Address>, StoreError> {
+        Ok(self.state()?.entities.keys().rfind(|address| address.journal == *journal).cloned())
+    }
+
     async fn count_entities(
         &self,
         journal: &JournalName,

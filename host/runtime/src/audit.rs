@@ -177,6 +177,7 @@ impl Audit {
         self.check(&journal, &batch).await?;
         let has_all = round.after.is_none() && batch.after.is_none();
         if !has_all && round.checks.values().any(|check| check.batches == 0) {
+            round.last = self.journal.last_entity(&journal).await?.map(|last| last.id.to_string());
             self.check(&journal, &AuditBatch::recent(&self.journal, &journal).await?).await?;
         }
         for id in round.advance(batch.entities.len(), batch.after) {

@@ -22,7 +22,7 @@ mod sink;
 mod table_transfer;
 mod table_upkeep;
 
-pub use projection::is_delayed;
+pub(crate) use projection::is_delayed;
 pub use query::{AdHocAnswer, Views};
 pub use record::service_of;
 pub(crate) use sink::ViewSink;

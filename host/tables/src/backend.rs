@@ -65,6 +65,11 @@ pub(crate) trait TableBackend: Send + Sync {
     /// Removes the copies that deleted rows have left in files. Returns where some may still be, as sentences.
     async fn overwrite_deleted(&self) -> Result<Vec<String>, TableError>;
 
+    /// Changes once the node has reached a promoted standby.
+    fn timeline(&self) -> Option<String> {
+        None
+    }
+
     /// The size of its own files, if it has any.
     fn file_bytes(&self) -> u64;
 

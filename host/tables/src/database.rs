@@ -47,6 +47,11 @@ impl QueryDatabase {
         self.0.overwrite_deleted().await
     }
 
+    /// Changes once the node has reached a promoted standby, which may lack steps.
+    pub fn timeline(&self) -> Option<String> {
+        self.0.timeline()
+    }
+
     /// The size of SQLite's files.
     pub fn file_bytes(&self) -> u64 {
         self.0.file_bytes()

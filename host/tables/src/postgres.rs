@@ -271,6 +271,10 @@ impl TableBackend for PgTables {
         Ok(Vec::from_iter((!self.owner.is_empty()).then(|| elsewhere.to_owned())))
     }
 
+    fn timeline(&self) -> Option<String> {
+        self.database.timeline()
+    }
+
     fn file_bytes(&self) -> u64 {
         0
     }

@@ -234,7 +234,9 @@ async fn live_lists_miss_no_change_through_lost_notices_and_a_rebuild() {
 #[tokio::test]
 async fn only_requests_that_need_a_new_column_wait_for_it() {
     let host = Host::start().await;
-    Module::build(&[]).await.deploy(&host).await;
+    let older =
+        [("/* update */", "if (id === 'new') throw new Error('only the new code knows this');")];
+    Module::build(&older).await.deploy(&host).await;
     for id in ["blocked", "hidden"] {
         save(&host, id, "a", id).await;
     }
@@ -245,6 +247,9 @@ async fn only_requests_that_need_a_new_column_wait_for_it() {
         ("/* update */", "if (id === 'blocked') throw new Error('holds the rebuild');"),
     ];
     Module::build(&edits).await.deploy(&host).await;
+    let is_rebuilding =
+        async || host.stead(&["consumers", "list"]).await.ok().stdout.contains("building");
+    becomes("a rebuild", true, is_rebuilding).await;
     save(&host, "new", "a", "new").await;
     let cards = fresh(&host, "a").await;
     let ids: Vec<_> = cards["cards"].as_array().unwrap().iter().map(|card| &card["id"]).collect();

@@ -7,7 +7,6 @@ use crate::overview::finding::{Finding, FoundCount};
 use crate::overview::waiting;
 use stead_common::{Seq, Status, text};
 use stead_runtime::groups::GroupStatus;
-use stead_runtime::view::is_delayed;
 
 const LIST: &str = "stead consumers list";
 const PAGE: &str = "consumers";
@@ -100,7 +99,7 @@ fn unread_events(status: &GroupStatus) -> Option<Finding> {
 
 fn of_laggards(status: &GroupStatus) -> Option<Finding> {
     let group = &*status.group;
-    let failing = status.laggards.iter().filter(|laggard| !is_delayed(laggard));
+    let failing = status.laggards.iter().filter(|laggard| status.is_failing(laggard));
     let worst = failing.clone().max_by_key(|laggard| laggard.tries)?;
     let count = FoundCount { found: failing.count(), is_minimum: status.more_laggards };
     let entities = count.of("entity", "entities");
@@ -162,6 +161,7 @@ mod tests {
             is_progress_unknown: false,
             behind: 7,
             audit: None,
+            has_old_code: false,
             gaps: 0,
             laggards: Vec::new(),
             more_laggards: false,
@@ -194,6 +194,31 @@ mod tests {
     fn the_command_that_skips_an_event_takes_any_id() {
         assert_eq!(skip("tool/cards", "a b", Seq(7)), "stead consumers skip tool/cards 'a b' 7");
         assert_eq!(skip("tool/cards", "-1", Seq(7)), "stead consumers skip -- tool/cards -1 7");
+    }
+
+    #[test]
+    fn an_event_on_which_the_live_code_does_not_fail_is_no_finding() {
+        let address = Address::new("cart", "a");
+        let failing = Laggard {
+            shard: Shard(0),
+            address,
+            next: Seq(1),
+            tries: 9,
+            due_ms: 0,
+            error: "unknown".into(),
+        };
+        let delayed = Laggard { error: String::new(), ..failing.clone() };
+        let found = |laggard: &Laggard, has_old_code| {
+            let change = |view: &mut GroupStatus| {
+                view.laggards = vec![laggard.clone()];
+                view.has_old_code = has_old_code;
+            };
+            !kinds(change).is_empty()
+        };
+        assert_eq!(
+            [found(&failing, false), found(&failing, true), found(&delayed, false)],
+            [true, false, false]
+        );
     }
 
     #[test]

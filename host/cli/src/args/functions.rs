@@ -11,7 +11,7 @@ use super::AdminPort;
 pub enum ConsumersCommand {
     /// Show the progress of each consumer group and view, and the events that fail.
     #[command(
-        after_help = "JSON: {consumers: [{group, journal, service, view, serving, waiting_reason, behind, topic, position, dead_letters, gaps, audit: {checked, entities}, laggards: [{entity_id, seq, tries, error, next_try_time}], more_laggards}]}"
+        after_help = "JSON: {consumers: [{group, journal, service, view, serving, waiting_reason, behind, topic, position, dead_letters, gaps, audit: {checked, entities}, laggards: [{entity_id, seq, delayed, tries, error, next_try_time}], more_laggards}]}"
     )]
     List(AdminPort),
     /// Move a group to the beginning of its journal, or to the end.

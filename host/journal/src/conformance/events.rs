@@ -354,4 +354,8 @@ pub async fn reads_the_first_events_of_several_entities(mut fixture: impl Fixtur
     let all = [(vec![1, 2, 3], true), (vec![], false), (vec![1, 2], false), (vec![1], false)];
     assert_eq!(read(10_000).await, all);
     assert_eq!(read(1).await, [(vec![1], true)]);
+    assert_eq!(
+        fixture.store().last_entity(&"carts".into()).await.unwrap().as_ref(),
+        addresses.last()
+    );
 }

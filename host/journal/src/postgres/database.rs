@@ -123,7 +123,7 @@ impl Database {
     }
 
     /// That of the newest connection.
-    pub(super) fn timeline(&self) -> Option<String> {
+    pub fn timeline(&self) -> Option<String> {
         self.servers.timeline.borrow().clone()
     }
 

@@ -302,6 +302,14 @@ impl EntityStore for PgStore {
         Ok(EntityPage { entities, more })
     }
 
+    async fn last_entity(&self, journal: &JournalName) -> Result<Option<Address>, StoreError> {
+        let query = sqlx::query(
+            "SELECT journal, id FROM entity WHERE journal = $1 ORDER BY id DESC LIMIT 1",
+        );
+        let found = rows(&self.0.listers, query.bind(journal.as_str().as_bytes())).await?;
+        found.first().map(|row| row.address(0)).transpose()
+    }
+
     async fn count_entities(
         &self,
         journal: &JournalName,

@@ -240,6 +240,14 @@ impl EntityStore for SqliteStore {
         }
     }
 
+    async fn last_entity(&self, journal: &JournalName) -> Result<Option<Address>, StoreError> {
+        let query = sqlx::query(
+            "SELECT journal, id FROM entity WHERE journal = ? ORDER BY id DESC LIMIT 1",
+        );
+        let found = self.0.listers.all(query.bind(journal.as_str())).await?;
+        found.first().map(|row| row.address(0)).transpose()
+    }
+
     async fn count_entities(
         &self,
         journal: &JournalName,

@@ -159,6 +159,9 @@ pub trait EntityStore {
     /// Entities with at least one event, ordered by journal name and id (bytewise).
     async fn entities(&self, filter: &EntityFilter) -> Result<EntityPage, StoreError>;
 
+    /// No entity of the journal has a higher id than this one, which may be deleted.
+    async fn last_entity(&self, journal: &JournalName) -> Result<Option<Address>, StoreError>;
+
     /// The number of entities under this journal name, without deleted ones. Counting may stop at `limit`.
     async fn count_entities(
         &self,

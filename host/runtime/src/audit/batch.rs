@@ -74,15 +74,27 @@ async fn with_events(
     journal: &Journal,
     heads: Vec<(Address, Seq)>,
 ) -> Result<Vec<(Address, EventPage)>, StoreError> {
-    let mut addresses = Vec::new();
+    // Only the read shows how many events a value entity has kept.
+    let asked = fitting(heads.iter().map(|(_, head)| head.0.min(LAGGARD_PAGE_EVENTS as u64)));
+    let (addresses, heads): (Vec<Address>, Vec<Seq>) = heads.into_iter().take(asked).unzip();
+    let pages = journal.first_events(&addresses, LAGGARD_PAGE_EVENTS, FEED_PAGE_BYTES).await?;
+    let kept = |(page, head): (&EventPage, Seq)| {
+        page.events.first().map_or(0, |first| head.0.saturating_sub(first.seq.0) + 1)
+    };
+    let taken = fitting(pages.iter().zip(heads).map(kept));
+    Ok(addresses.into_iter().zip(pages).take(taken).collect())
+}
+
+/// How many entities with these numbers of events fill a batch.
+fn fitting(counts: impl Iterator<Item = u64>) -> usize {
+    let mut entities = 0;
     let mut events = 0;
-    for (address, seq) in heads {
-        addresses.push(address);
-        events += seq.0 as usize;
+    for count in counts {
+        entities += 1;
+        events += count as usize;
         if events >= AUDIT_BATCH_EVENTS {
             break;
         }
     }
-    let pages = journal.first_events(&addresses, LAGGARD_PAGE_EVENTS, FEED_PAGE_BYTES).await?;
-    Ok(addresses.into_iter().zip(pages).collect())
+    entities
 }

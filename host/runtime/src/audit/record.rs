@@ -26,6 +26,10 @@ pub(super) struct AuditRound {
     /// None until they are counted, and 0 if they are too many.
     #[prost(uint64, optional, tag = "3")]
     pub entities: Option<u64>,
+    /// The highest id when the newest check joined. The round turns there, or it could chase rising ids for ever. Both
+    /// codes have computed the later entities as their events came.
+    #[prost(string, optional, tag = "4")]
+    pub last: Option<String>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -89,6 +93,7 @@ impl AuditRecord {
 impl AuditRound {
     /// Notes a batch that all checks have passed, and returns those that are complete. `after` is none at the journal's end.
     pub fn advance(&mut self, entities: usize, after: Option<String>) -> Vec<u64> {
+        let after = after.filter(|after| self.last.as_ref().is_none_or(|last| after < last));
         let mut complete = Vec::new();
         for (id, check) in &mut self.checks {
             check.checked += entities as u64;
@@ -109,6 +114,15 @@ mod tests {
 
     fn advance(record: &mut AuditRecord, after: Option<&str>) -> Vec<u64> {
         record.rounds.get_mut("j").unwrap().advance(10, after.map(Into::into))
+    }
+
+    #[test]
+    fn a_round_does_not_chase_new_entities() {
+        let mut record = AuditRecord::default();
+        record.follow(&[("j", 1)]);
+        record.rounds.get_mut("j").unwrap().last = Some("m".into());
+        assert!(advance(&mut record, Some("l")).is_empty());
+        assert_eq!(advance(&mut record, Some("n")), [1]);
     }
 
     #[test]

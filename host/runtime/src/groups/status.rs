@@ -7,8 +7,8 @@ use crate::audit::{AuditProgress, AuditRecord};
 use crate::groups::{Consumers, Inner};
 use crate::limits;
 use crate::reader::shard_position::{behind, by_shard};
-use crate::view::record;
 use crate::view::served::WaitingReason;
+use crate::view::{is_delayed, record};
 use stead_common::Shard;
 use stead_common::broker::BrokerTopic;
 use stead_journal::{Laggard, StoreError};
@@ -44,6 +44,15 @@ pub struct GroupStatus {
     pub more_laggards: bool,
     /// While the audit compares the live code of this view with the code that wrote its rows.
     pub audit: Option<AuditProgress>,
+    /// Earlier code keeps these rows current until new ones replace them.
+    pub has_old_code: bool,
+}
+
+impl GroupStatus {
+    /// Whether the live code fails on the entity's next event.
+    pub fn is_failing(&self, laggard: &Laggard) -> bool {
+        !self.has_old_code && !is_delayed(laggard)
+    }
 }
 
 /// Its table, and the journal and the service that it has if it is live.
@@ -123,7 +132,13 @@ impl Inner {
             // After the positions: a gap that they have passed is counted by now.
             let gaps = GroupRecord::read(&self.journal, &group).await?.gaps;
             let waiting_reason = waiting_reason.or((gaps > 0).then(|| MISSED.into()));
+            let has_old_code = subscriptions.get(&group).is_some_and(|running| {
+                let live = services.get(running.service.name.as_str());
+                table.is_some()
+                    && live.is_some_and(|live| live.module.digest != running.service.module.digest)
+            });
             status.push(GroupStatus {
+                has_old_code,
                 audit: audits.remove(&*group),
                 gaps,
                 has_fault,

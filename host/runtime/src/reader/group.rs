@@ -38,7 +38,7 @@ pub struct GroupLoop {
     /// When it last stored that it has passed the events of other journals, and the notifier's count then.
     passed_at: Instant,
     passed_count: u64,
-    /// That of the store when the positions were read.
+    /// That of the query database when the positions were read.
     timeline: Option<String>,
 }
 
@@ -129,7 +129,7 @@ impl GroupLoop {
             heard_count: 0,
             passed_at: clock::now(),
             passed_count: journal.feed_notifier().count(),
-            timeline: journal.timeline(),
+            timeline: reader.stores.database.timeline(),
             reader: Arc::new(reader),
         }
     }
@@ -137,7 +137,7 @@ impl GroupLoop {
     /// Takes in new shards, new code and an operator's request.
     async fn prepare(&mut self) -> Result<(), StoreError> {
         let is_view = self.reader.subscription.table().is_some();
-        let timeline = self.reader.stores.journal.timeline();
+        let timeline = self.reader.stores.database.timeline();
         // A promoted standby may lack steps, and queries go by the posted positions.
         if is_view && timeline != self.timeline {
             self.positions.end_all_work().await;

@@ -30,12 +30,22 @@ pub enum EventTarget {
     /// The service is the entity itself.
     Topic(Publish),
     View {
-        /// The code that began the rows, while it is not known whether the view's code agrees with it.
-        author: Option<Arc<Service>>,
+        other: Option<OtherCode>,
         table: Arc<ViewTable>,
         /// It reads value entities, so its code decides what a deletion does to the row.
         gets_deletions: bool,
     },
+}
+
+/// A second module that has a part in the steps of a view.
+#[derive(Clone)]
+pub enum OtherCode {
+    /// The code that began the rows, while it is not known whether the view's code agrees with it. A change is stored only
+    /// if it does, so that no row is partly of the one code and partly of the other.
+    Author(Arc<Service>),
+    /// The live code, while its own rows are being built. It computes the events on which the view's code fails, such as
+    /// those of a new type.
+    StandIn(Arc<Service>),
 }
 
 /// The methods of an action that consume with one group.
@@ -118,7 +128,7 @@ impl Subscription {
     pub fn view(
         service: &Arc<Service>,
         table: Arc<ViewTable>,
-        author: Option<Arc<Service>>,
+        other: Option<OtherCode>,
         live: &Live,
     ) -> Option<Self> {
         let gets_deletions =
@@ -128,7 +138,7 @@ impl Subscription {
             journal: service.view()?.journal.clone(),
             start: Start::Beginning,
             service: service.clone(),
-            target: EventTarget::View { author, table, gets_deletions },
+            target: EventTarget::View { other, table, gets_deletions },
         })
     }
 
@@ -167,11 +177,12 @@ impl Subscription {
 
     /// The services whose code runs.
     pub fn services(&self) -> impl Iterator<Item = &Arc<Service>> {
-        let author = match &self.target {
-            EventTarget::View { author, .. } => author.as_ref(),
+        let other = match &self.target {
+            EventTarget::View { other, .. } => other.as_ref(),
             EventTarget::Action(_) | EventTarget::Topic(_) => None,
         };
-        [&self.service].into_iter().chain(author)
+        let other = other.map(|(OtherCode::Author(code) | OtherCode::StandIn(code))| code);
+        [&self.service].into_iter().chain(other)
     }
 }
 

@@ -11,6 +11,7 @@ use crate::printed;
 use crate::reader::entity_events::EntityEvents;
 use crate::reader::shard_position::is_recovered;
 use crate::reader::sink::ConsumeResult;
+use crate::reader::subscription::OtherCode;
 use stead_common::{Address, Message, Seq};
 use stead_journal::{Journal, Laggard, StoreError, StoredEvent};
 use stead_registry::history::{self, History, HistoryStep};
@@ -35,8 +36,7 @@ pub fn is_delayed(laggard: &Laggard) -> bool {
 pub struct Projection<'a> {
     pub service: &'a Service,
     pub view: &'a ViewSchema,
-    /// A change is stored only if this code agrees, so that no row is partly of the one code and partly of the other.
-    pub author: Option<&'a Service>,
+    pub other: Option<&'a OtherCode>,
     pub table: &'a ViewTable,
     pub journal: &'a Journal,
 }
@@ -204,12 +204,20 @@ impl Projection<'_> {
                 output.add(entry(text, None));
             }
         };
-        let change = rows::update(self.service, key, before, events, printed).await;
+        let mut change = rows::update(self.service, key, before, events, printed).await;
+        if let Some(OtherCode::StandIn(live)) = self.other
+            && events.len() == 1
+            && matches!(change, Ok(Err(_)) | Err(PoolError::Failed(_)))
+            && let accepted @ Ok(Ok(_)) =
+                Box::pin(rows::update(live, key, before, events, drop)).await
+        {
+            change = accepted;
+        }
         if let Err(PoolError::Failed(failure)) = &change {
             output.add(entry(failure.to_string(), Some(failure.label())));
         }
         let change = change.map_err(|error| error.to_string())??;
-        if let Some(author) = self.author
+        if let Some(OtherCode::Author(author)) = self.other
             && !Box::pin(rows::agrees(author, self.service, key, before, events, &change))
                 .await
                 .map_err(|error| error.to_string())?

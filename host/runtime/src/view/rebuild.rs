@@ -16,7 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::limits;
 use crate::reader::shard_position::{by_shard, is_recovered};
 use crate::reader::stores::GroupStores;
-use crate::reader::subscription::{Subscription, view_of};
+use crate::reader::subscription::{OtherCode, Subscription, view_of};
 use crate::upgrade::from_ca77ce74;
 use crate::view::catching_up::CatchingUp;
 use crate::view::comparison::WantedComparison;
@@ -210,6 +210,9 @@ impl Rebuild {
                 is_empty && record.building.as_ref().is_some_and(|it| it.modules.len() == 1);
             if has_all || self.is_complete(record, service, &states, progress).await? {
                 record.serve_new_rows();
+            }
+            if let (Some(rows), Some(_)) = (&mut record.served, &record.building) {
+                rows.lacks_modules |= rows.takes_stand_in(definition, module);
             }
             self.note_deletions(record, progress);
         }
@@ -438,19 +441,21 @@ impl Rebuild {
             None => None,
         };
         let mut groups = Vec::new();
-        let mut run = |code: &Arc<Service>, rows: &RowSet, author| {
+        let mut run = |code: &Arc<Service>, rows: &RowSet, other| {
             let table = rows.table().filter(|_| is_ready(rows, states));
-            groups.extend(table.and_then(|table| Subscription::view(code, table, author, live)));
+            groups.extend(table.and_then(|table| Subscription::view(code, table, other, live)));
         };
         if let Some(rows) =
             record.newest().filter(|rows| rows.digests().next_back() == Some(module))
         {
             let has_say =
                 |it: &Arc<Service>| record.building.is_none() && it.module.digest != module;
-            run(service, rows, author.clone().filter(has_say));
+            run(service, rows, author.clone().filter(has_say).map(OtherCode::Author));
         }
         if let (Some(rows), Some(_), Some(author)) = (&record.served, &record.building, &author) {
-            run(author, rows, None);
+            let stands_in = rows.lacks_modules
+                && service.view().is_some_and(|view| rows.takes_stand_in(&view.definition, module));
+            run(author, rows, stands_in.then(|| OtherCode::StandIn(service.clone())));
         }
         self.groups.send_modify(|all| _ = all.insert(name.to_owned(), groups));
     }

@@ -131,6 +131,13 @@ impl RowSet {
         self.modules.len() < before
     }
 
+    /// Whether other code, which has rows of its own, can also compute a row of these.
+    pub fn takes_stand_in(&self, definition: &ViewDefinition, module: Digest) -> bool {
+        let mut same_version = definition.clone();
+        same_version.version = self.definition.version;
+        self.digests().next() != Some(module) && self.definition.covers(&same_version)
+    }
+
     pub fn is_only_of(&self, module: Digest) -> bool {
         self.digests().eq([module])
     }

@@ -58,7 +58,7 @@ impl EventSink for ViewSink {
     ) -> BoxFuture<'a, Result<Vec<ConsumeResult>, StepError>> {
         Box::pin(async move {
             let Subscription { service, target, .. } = subscription;
-            let (EventTarget::View { author, table, gets_deletions }, Some(view)) =
+            let (EventTarget::View { other, table, gets_deletions }, Some(view)) =
                 (target, service.view())
             else {
                 return Err(no_view(subscription));
@@ -70,8 +70,7 @@ impl EventSink for ViewSink {
             if self.notes.keeps_rows() || gets_deletions && self.notes.is_inherited() {
                 Box::pin(find_new_lives(journal, &mut entities)).await?;
             }
-            let projection =
-                Projection { service, view, author: author.as_deref(), table, journal };
+            let projection = Projection { service, view, other: other.as_ref(), table, journal };
             let results = self.project(&projection, entities, is_careful).await?;
             if results.iter().any(|result| result.keeps_row) {
                 self.notes.note_kept_row().await?;
