@@ -37,7 +37,9 @@ pub(super) async fn note_feed_position(host: &Host) {
 /// Runs `stead bulk` on the lines in this folder, and returns its report.
 pub async fn bulk(build: &Build, host: &Host, folder: &Path, flags: &[&str]) -> Value {
     let mut stead = build.command();
-    stead.args(["bulk", "rooms.v1.Rooms/Do", "lines.csv", "--attempts=1", "--format=json"]);
+    // The store keeps the absolute path of the progress file, so the folder gets a neutral name.
+    let lines = "/proc/self/cwd/lines.csv";
+    stead.args(["bulk", "rooms.v1.Rooms/Do", lines, "--attempts=1", "--format=json"]);
     stead.env("STEAD_ADMIN_URL", host.admin.base()).env("STEAD_URL", host.services.base());
     run(stead.args(flags).current_dir(folder)).await.json()
 }
