@@ -258,6 +258,7 @@ macro_rules! conformance {
 
 conformance! {
     events {
+        reads_the_first_events_of_several_entities
         numbers_events_in_the_order_of_their_writes
         keeps_time_type_and_bytes_of_every_event
         refuses_a_batch_with_a_conflict_as_a_whole
@@ -335,7 +336,6 @@ conformance! {
     }
     feed {
         feeds_the_events_of_one_journal_in_pages_of_any_size
-        reads_the_first_events_of_several_entities
         feeds_events_of_every_journal_in_the_order_of_their_commits
         names_the_entities_that_wrote_last
         pages_the_feed_by_count_and_by_bytes
