@@ -41,7 +41,7 @@ pub use entities::{
     LoadedEntity, Snapshot, StoredEvent,
 };
 pub use feed::{
-    Checkpoint, FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, JournalPage, Laggard,
+    Checkpoint, FeedEntry, FeedPage, FeedRead, FeedStore, FilteredPage, GroupPosition, Laggard,
     WritersPage,
 };
 pub use life_facts::LifeFact;

@@ -217,17 +217,6 @@ impl Component {
         self.inner.info.imports_http || self.inner.info.imports_wasi_http
     }
 
-    /// A host that lacks these interfaces cannot link it, even if it never calls them.
-    pub fn imports_connections_or_uploads(&self) -> bool {
-        self.inner.info.imports_connections_or_uploads
-    }
-
-    /// The elements of its largest table when an instance starts.
-    pub fn initial_table_elements(&self) -> u64 {
-        let required = self.inner.synchronous.component().resources_required();
-        required.and_then(|required| required.max_initial_table_size).unwrap_or(0)
-    }
-
     /// Whether its actions may ask for secrets.
     pub fn reads_secrets(&self) -> bool {
         self.inner.info.imports_secrets || self.is_wasi_handler()

@@ -57,8 +57,6 @@ pub struct ModuleInfo {
     pub imports_http: bool,
     pub imports_wasi_http: bool,
     pub imports_secrets: bool,
-    /// Whether it calls them or not.
-    pub imports_connections_or_uploads: bool,
     /// Its one action is the export `wasi:http/incoming-handler`.
     pub is_wasi_handler: bool,
     /// What each instance takes beside its linear memories and its tables.
@@ -86,7 +84,8 @@ impl ModuleInfo {
             false,
             false,
             self.is_wasi_handler,
-            self.imports_connections_or_uploads,
+            // The caches of 0.3.0 have another fact in this bit.
+            false,
         ];
         let flags = flags.into_iter().rev().fold(0, |all, flag| all << 1 | u64::from(flag));
         ((self.footprint_bytes as u64) << 16 | flags).to_le_bytes()
@@ -109,7 +108,6 @@ impl ModuleInfo {
             imports_wasi_http: flag(7),
             imports_secrets: flag(8),
             is_wasi_handler: flag(12),
-            imports_connections_or_uploads: flag(13),
             footprint_bytes: (flags >> 16) as usize,
         }
     }
@@ -372,7 +370,6 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
     let is_used = |import: &str| !names.unused.split_whitespace().any(|unused| import == unused);
     for import in &names.imports {
         let (import, is_used) = (&**import, is_used(import));
-        info.imports_connections_or_uploads |= is(import, CONNECTIONS) || is(import, UPLOADS);
         if wasi::is_granted(import) {
             info.imports_wasi = true;
         } else if http::is_http(import) {
@@ -453,7 +450,6 @@ mod tests {
         imports_http: false,
         imports_wasi_http: false,
         imports_secrets: false,
-        imports_connections_or_uploads: false,
         is_wasi_handler: false,
         footprint_bytes: 0,
     };

@@ -11,7 +11,7 @@ use crate::postgres::inner::PgStore;
 use crate::postgres::journal_pages;
 use crate::postgres::query::{changed, get, rows, shard_numbers, text};
 use crate::store::{
-    FeedPage, FeedRead, FeedStore, GroupPosition, JournalPage, Laggard, WritersPage,
+    FeedPage, FeedRead, FeedStore, FilteredPage, GroupPosition, Laggard, WritersPage,
 };
 use crate::stored_row::{laggard, number, position, writers_page};
 use stead_common::{Epoch, Fence, JournalName, Shard};
@@ -100,7 +100,7 @@ impl FeedStore for PgStore {
         journal: &JournalName,
         reads: &[FeedRead],
         bytes_max: usize,
-    ) -> Result<Vec<JournalPage>, StoreError> {
+    ) -> Result<Vec<FilteredPage>, StoreError> {
         journal_pages::read(&self.0.feeders, journal, reads, bytes_max).await
     }
 

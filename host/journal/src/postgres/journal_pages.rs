@@ -9,7 +9,7 @@ use crate::error::StoreError;
 use crate::limits::FEED_OFFSETS_PER_EVENT_MAX;
 use crate::postgres::pool::ConnectionPool;
 use crate::postgres::query::{get, message, rows};
-use crate::store::{FeedEntry, FeedPage, FeedRead, JournalPage};
+use crate::store::{FeedEntry, FeedPage, FeedRead, FilteredPage};
 use crate::stored_row::{StoredRow, number};
 use stead_common::{JournalName, Seq};
 
@@ -48,7 +48,7 @@ pub async fn read(
     journal: &JournalName,
     reads: &[FeedRead],
     bytes_max: usize,
-) -> Result<Vec<JournalPage>, StoreError> {
+) -> Result<Vec<FilteredPage>, StoreError> {
     let bytes_max = bytes_max.max(1);
     let query = sqlx::query(JOURNAL_PAGES)
         .bind(reads.iter().map(|read| read.shard.0 as i32).collect::<Vec<_>>())
@@ -86,7 +86,7 @@ pub async fn read(
         } else {
             page.next_offset = page.next_offset.max(until);
         }
-        pages.push(JournalPage { is_last: page.next_offset >= end, page, other });
+        pages.push(FilteredPage { is_last: page.next_offset >= end, page, other });
         if is_cut {
             break;
         }

@@ -15,7 +15,7 @@ use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::readers::{SqliteQuery, get, json_list, segment};
 use crate::sqlite::segment::{PackedEvent, unseal};
 use crate::store::{
-    FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, JournalPage, Laggard, WritersPage,
+    FeedEntry, FeedPage, FeedRead, FeedStore, FilteredPage, GroupPosition, Laggard, WritersPage,
 };
 use crate::stored_row::{StoredRow, laggard, number, position, writers_page};
 use stead_common::{Address, JournalName, Seq, Shard};
@@ -79,7 +79,7 @@ impl FeedStore for SqliteStore {
         journal: &JournalName,
         reads: &[FeedRead],
         bytes_max: usize,
-    ) -> Result<Vec<JournalPage>, StoreError> {
+    ) -> Result<Vec<FilteredPage>, StoreError> {
         let Some(read) = reads.first() else { return Ok(Vec::new()) };
         let from = read.from_offset.max(1);
         let limit = read.limit.max(1);
@@ -106,7 +106,7 @@ impl FeedStore for SqliteStore {
             let last = self.feed(read.shard, until - 1, 1, bytes_max).await?.entries.pop();
             other = last.filter(|last| last.offset < until);
         }
-        Ok(vec![JournalPage { is_last: page.next_offset >= end, page, other }])
+        Ok(vec![FilteredPage { is_last: page.next_offset >= end, page, other }])
     }
 
     fn commit_end(&self, _feed: Shard) -> Option<u64> {

@@ -41,7 +41,7 @@ impl FeedPage {
 
 /// The events of one journal in a stretch of a feed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct JournalPage {
+pub struct FilteredPage {
     /// The events of other journals count among its holes.
     pub page: FeedPage,
     /// Whether it is known to reach the end of the feed.
@@ -164,12 +164,12 @@ pub trait FeedStore {
         journal: &JournalName,
         reads: &[FeedRead],
         bytes_max: usize,
-    ) -> Result<Vec<JournalPage>, StoreError> {
+    ) -> Result<Vec<FilteredPage>, StoreError> {
         let mut pages = Vec::new();
         for (mut page, is_last) in self.feed_pages(reads, bytes_max).await? {
             let other = page.entries.pop_if(|entry| entry.address.journal != *journal);
             page.entries.retain(|entry| entry.address.journal == *journal);
-            pages.push(JournalPage { page, is_last, other });
+            pages.push(FilteredPage { page, is_last, other });
         }
         Ok(pages)
     }

@@ -9,7 +9,7 @@ use crate::reader::shard_position::{ShardPosition, is_recovered};
 use crate::reader::shard_reader::ShardReader;
 use crate::reader::sink::ShardStep;
 use crate::reader::step_error::StepError;
-use stead_journal::{FeedPage, FeedRead, JournalPage};
+use stead_journal::{FeedPage, FeedRead, FilteredPage};
 use stead_tables::FeedMark;
 
 impl ShardReader {
@@ -41,7 +41,7 @@ impl ShardReader {
             .await?;
         let mut steps = Vec::new();
         let mut pages = Vec::new();
-        for ((position, read), JournalPage { page, is_last, other }) in
+        for ((position, read), FilteredPage { page, is_last, other }) in
             open.into_iter().zip(reads).zip(found)
         {
             position.has_passed_hole |= page.holes(read.from_offset) > 0;
