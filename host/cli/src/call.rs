@@ -299,7 +299,7 @@ fn add_header(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), Fa
     if name.ends_with("-bin") && base64::prelude::BASE64_STANDARD.decode(value).is_err() {
         return Err(wrong("the value of a -bin header must be base64"));
     }
-    let value = HeaderValue::from_str(value)
+    let value = HeaderValue::from_bytes(value.as_bytes())
         .map_err(|_| wrong("the value may only hold visible ASCII characters"))?;
     headers.append(key, value);
     Ok(())

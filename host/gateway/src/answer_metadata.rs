@@ -26,7 +26,7 @@ pub fn write_head(slot: &AnswerMetadataSlot, protocol: Protocol, headers: &mut H
 pub fn header(slot: &Slot, name: &HeaderName) -> Option<HeaderValue> {
     let (_, value) =
         slot.as_ref()?.get().headers.into_iter().find(|(it, _)| it == name.as_str())?;
-    value.try_into().ok()
+    value.into_bytes().try_into().ok()
 }
 
 /// Empty if the function has added none.
@@ -42,7 +42,7 @@ fn append(headers: &mut HeaderMap, prefix: &str, entries: Vec<(String, String)>)
     for (name, value) in entries {
         // The function got an error for any that are not valid.
         let name = HeaderName::try_from(format!("{prefix}{name}"));
-        if let (Ok(name), Ok(value)) = (name, HeaderValue::try_from(value)) {
+        if let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value.as_bytes())) {
             if name == STEAD_ERROR || name == http::header::RETRY_AFTER {
                 headers.insert(name, value);
             } else {

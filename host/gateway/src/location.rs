@@ -55,7 +55,7 @@ fn filled(parts: &[LocationPart], reply: &DynamicMessage) -> Option<HeaderValue>
             return None;
         }
     }
-    HeaderValue::try_from(url).ok().filter(|url| !url.is_empty())
+    HeaderValue::try_from(url.into_bytes()).ok().filter(|url| !url.is_empty())
 }
 
 fn text_of(message: &DynamicMessage, path: &[FieldDescriptor]) -> Option<String> {

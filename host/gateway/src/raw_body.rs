@@ -39,7 +39,7 @@ struct RpcHttpHeader {
 }
 
 pub fn content_type(body: &HttpBody) -> HeaderValue {
-    let content_type = HeaderValue::try_from(body.content_type.as_str());
+    let content_type = HeaderValue::from_bytes(body.content_type.as_bytes());
     content_type.ok().filter(|value| !value.is_empty()).unwrap_or(UNKNOWN_TYPE)
 }
 
@@ -73,7 +73,9 @@ pub fn of_response(reply: Bytes) -> Result<Response<Bytes>, Status> {
         )));
     }
     for RpcHttpHeader { key, value } in headers {
-        let (Ok(name), Ok(value)) = (HeaderName::try_from(&key), HeaderValue::try_from(value))
+        // As bytes: from text, `http` takes only ASCII, and the name of a file may have more.
+        let (Ok(name), Ok(value)) =
+            (HeaderName::try_from(&key), HeaderValue::from_bytes(value.as_bytes()))
         else {
             let name = text::printable(&key, 64);
             return Err(unsendable(format!(
@@ -189,6 +191,16 @@ mod tests {
             .header(CONTENT_TYPE, "text/plain")
             .header("cache-control", "public");
         response.header(name, value).body(Bytes::from(vec![b'a'; 10_000])).unwrap()
+    }
+
+    #[test]
+    fn a_header_keeps_text_that_is_not_ascii() {
+        let value = "attachment; filename=\"März.pdf\"";
+        let headers =
+            vec![RpcHttpHeader { key: "content-disposition".into(), value: value.into() }];
+        let reply = RpcHttpResponse { status: 200, headers, body: Bytes::new() }.encode_to_vec();
+        let sent = of_response(reply.into()).unwrap();
+        assert_eq!(sent.headers()["content-disposition"].as_bytes(), value.as_bytes());
     }
 
     #[test]

@@ -54,9 +54,10 @@ impl Site<'_> {
         let (address, (method, path)) =
             (host.services.address(), line.split_once(' ').expect("a path"));
         eprintln!("{method} {prefix}{path} {version:?}");
-        let request = headers
-            .iter()
-            .fold(Request::builder().method(method), |it, (name, value)| it.header(*name, *value));
+        let request =
+            headers.iter().fold(Request::builder().method(method), |it, (name, value)| {
+                it.header(*name, value.as_bytes())
+            });
         let stream = TcpStream::connect(address).await.expect("connects");
         stream.set_nodelay(true).expect("an option");
         let responded = Box::pin(async {

@@ -254,7 +254,13 @@ async fn only_requests_that_need_a_new_column_wait_for_it() {
     let cards = fresh(&host, "a").await;
     let ids: Vec<_> = cards["cards"].as_array().unwrap().iter().map(|card| &card["id"]).collect();
     assert_eq!(ids, ["blocked", "new"]);
-    board.shows(&cards).await;
+    LiveBoard::open(&host, "a").await.shows(&cards).await;
+    // A stream has the fields that its message had when it was opened.
+    let mut without_note = cards.clone();
+    for card in without_note["cards"].as_array_mut().unwrap() {
+        card.as_object_mut().unwrap().remove("note");
+    }
+    board.shows(&without_note).await;
     let refusal = host.services.post("/Board/Fresh", &json!({"org": "a", "note": "x"})).await;
     assert!(refusal.refused(503, "unavailable").contains("are being built"));
 }

@@ -49,7 +49,7 @@ impl Client {
     /// Returns a client that adds a header to every request.
     pub fn with_header(&self, name: &'static str, value: &str) -> Self {
         let mut client = self.clone();
-        client.headers.insert(name, value.parse().expect("a header value"));
+        client.headers.insert(name, value.as_bytes().try_into().expect("a header value"));
         client
     }
 

@@ -30,7 +30,7 @@ impl Host {
             .header("content-type", "application/grpc")
             .header("te", "trailers");
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         let request = request.body(Full::new(Bytes::copy_from_slice(body))).expect("a request");
         let (parts, body) = sender.send_request(request).await.expect("an answer").into_parts();

@@ -32,7 +32,7 @@ impl Client {
     ) -> anyhow::Result<StreamedLines> {
         let mut request = Request::get(format!("{}{path}", self.base()));
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         let request = request.body(Full::default()).expect("a request");
         let (head, body) = self.open(request).await.map_err(anyhow::Error::msg)?.into_parts();

@@ -388,7 +388,8 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
 
 fn headers(text: &str) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
     let header = |(number, (name, value)): (usize, (String, String))| {
-        let header = HeaderName::try_from(&name).ok().zip(HeaderValue::try_from(value).ok());
+        let header =
+            HeaderName::try_from(&name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
         // Of `authorization: Basic c2VjcmV0==`, the secret would be a part of the name.
         let (name, mut value) = header.ok_or_else(|| {
             format!("entry {number} is no valid header; write it like authorization=Bearer%20KEY")

@@ -81,7 +81,10 @@ impl StreamExtent {
         };
         let content_type = match &*stream.content_type {
             "" => error::JSON,
-            given => given.try_into().map_err(|_| wrong("has a content_type that is no header"))?,
+            given => given
+                .as_bytes()
+                .try_into()
+                .map_err(|_| wrong("has a content_type that is no header"))?,
         };
         let write_status = match stream.write_status {
             0 => Some(StatusCode::NO_CONTENT),

@@ -131,7 +131,7 @@ impl Server {
 
 pub fn response(status: u16, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Response<Bytes> {
     let begun = Response::builder().status(status);
-    let begun = headers.iter().fold(begun, |it, (name, value)| it.header(*name, *value));
+    let begun = headers.iter().fold(begun, |it, (name, value)| it.header(*name, value.as_bytes()));
     begun.body(body.into()).expect("a response")
 }
 
