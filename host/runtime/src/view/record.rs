@@ -131,11 +131,10 @@ impl RowSet {
         self.modules.len() < before
     }
 
-    /// Whether other code, which has rows of its own, can also compute a row of these.
+    /// Whether other code, which has rows of its own, can also compute a row of these. Another version says that a
+    /// row means something else, so its code would make one that is neither old nor new.
     pub fn takes_stand_in(&self, definition: &ViewDefinition, module: Digest) -> bool {
-        let mut same_version = definition.clone();
-        same_version.version = self.definition.version;
-        self.digests().next() != Some(module) && self.definition.covers(&same_version)
+        self.digests().next() != Some(module) && self.definition.covers(definition)
     }
 
     pub fn is_only_of(&self, module: Digest) -> bool {
