@@ -90,8 +90,10 @@ mod tests {
             ("10.0.0.1", &["caf\u{e9}, [2001:db8::1]:80"], "2001:db8::1"),
             ("10.0.0.1", &["192.0.2.7, unknown"], "10.0.0.1"),
         ] {
-            let headers =
-                lines.iter().map(|line| (X_FORWARDED_FOR, line.parse().unwrap())).collect();
+            let headers = lines
+                .iter()
+                .map(|line| (X_FORWARDED_FOR, line.as_bytes().try_into().unwrap()))
+                .collect();
             let remote = RemoteEnd::new(remote.parse().unwrap(), &proxies);
             assert_eq!(remote.client_address(&headers).to_string(), client);
         }
